@@ -24,7 +24,7 @@ interface Follower {
 type Writes = Pick<EnqueuePlan, 'fresh' | 'replacements'>;
 
 /** Writes new jobs to the journal and inserts them into the table once they are durable (R14), within the memory limit. */
-export class Enqueuer {
+export class LocalEnqueuer {
   /** The jobs with keys that are being written. The jobs of one call share their list of followers. */
   readonly #writing = new Map<JobEntry, Follower[]>();
 

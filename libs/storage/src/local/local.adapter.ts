@@ -9,12 +9,12 @@ import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, PendingJ
 import type { StorageCapabilities, StorageHealth, StoredSignal, Transaction, StorageExport } from '../contract/index.js';
 import { exportJobs, JobTable, type Now, type SettleEvent } from '../job-table/index.js';
 import { DeprecatedHooks } from '../compat/deprecated-hooks.js';
-import { Enqueuer } from './enqueuer.js';
+import { LocalEnqueuer } from './enqueuer.js';
 import { JobReader } from './job-reader.js';
 import type { Journal, WriteReceipt } from './journal.js';
 import { LocalRecords } from './local-records.js';
 import { Operator } from './operator.js';
-import { PendingClaims } from './pending-claims.js';
+import { LocalPendingClaims } from './pending-claims.js';
 import { StoredLeases, type StoredLease } from './stored-leases.js';
 import { SuspensionMeter } from './suspension.js';
 
@@ -48,8 +48,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   readonly #watchesProcesses: (() => boolean) | undefined;
   /** These are replaced by each `open`. */
   #table!: JobTable;
-  #claims!: PendingClaims;
-  #enqueuer!: Enqueuer;
+  #claims!: LocalPendingClaims;
+  #enqueuer!: LocalEnqueuer;
   #reader!: JobReader;
   #operator!: Operator;
   #records!: LocalRecords;
@@ -114,7 +114,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     this.#listeners = new BroadcastListeners();
     const whenDurable = <T>(result: T): Promise<T> => this.#reader.whenDurable(result);
     this.#leases = new StoredLeases(this.#clock, (leases) => this.#reap(leases));
-    this.#claims = new PendingClaims({
+    this.#claims = new LocalPendingClaims({
       ...shared,
       leases: this.#leases,
       clock: this.#clock,
@@ -122,7 +122,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
         if (this.#table.leaseState(lease) !== 'lost') this.#settle(lease, (now) => this.#table.release(lease, 0, now));
       },
     });
-    this.#enqueuer = new Enqueuer({
+    this.#enqueuer = new LocalEnqueuer({
       ...shared,
       maxMemoryBytes: this.#maxMemoryBytes,
       whenDurable,

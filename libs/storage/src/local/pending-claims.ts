@@ -27,7 +27,7 @@ interface PendingClaim {
 const WALL_CLOCK_POLL_MS = 1000;
 
 /** Serves claims immediately, or when jobs become available. The claims of a queue are served in order of arrival. */
-export class PendingClaims {
+export class LocalPendingClaims {
   readonly #queues = new Map<string, Set<PendingClaim>>();
   readonly #rates = new ClaimRates();
   #isWoken = false;

@@ -32,19 +32,19 @@ import { WAIT } from './delivery/claim.sql.js';
 import { DeliveryCalls, failure, type Settle } from './delivery/delivery-calls.js';
 import { isPlain } from './delivery/shared-acks.js';
 import { JobNotifier } from './delivery/job-notifier.js';
-import { Reconciler } from './delivery/reconciler.js';
+import { PostgresReconciler } from './delivery/reconciler.js';
 import { SavedCalls, stepRow } from './delivery/saved-calls.js';
 import { ServerWatch } from './delivery/server-watch.js';
 import { signalCall, SignalCalls, wasStored } from './delivery/signal-calls.js';
 import { ApplicationTransaction } from './enqueue/application-transaction.js';
-import { Enqueuer } from './enqueue/enqueue-calls.js';
+import { EnqueueCalls } from './enqueue/enqueue-calls.js';
 import { importJobs, needOfMoved } from './enqueue/import-calls.js';
 import { GroupCalls } from './management/group-calls.js';
 import { JobChanges } from './management/job-changes.js';
 import { JobCounter } from './management/job-counter.js';
 import { listJobs } from './management/job-lister.js';
 import { OperatorCalls } from './management/operator-calls.js';
-import { Pruner } from './management/pruner.js';
+import { PostgresPruner } from './management/pruner.js';
 import { RecordCalls } from './management/record-calls.js';
 import { ScheduleCalls } from './management/schedule-calls.js';
 import { SharedReads } from './management/shared-reads.js';
@@ -86,7 +86,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #connections!: PostgresConnections;
   #pending!: PendingClaims;
   #bookmarks!: Bookmarks;
-  #enqueuer!: Enqueuer;
+  #enqueuer!: EnqueueCalls;
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
   #reads!: SharedReads;
@@ -96,12 +96,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #changes!: JobChanges;
   #operator!: OperatorCalls;
   #counter!: JobCounter;
-  #pruner!: Pruner;
+  #pruner!: PostgresPruner;
   #schedules!: ScheduleCalls;
   #records!: RecordCalls;
   #notifier: JobNotifier | null = null;
   #broadcaster!: Broadcaster;
-  #reconciler!: Reconciler;
+  #reconciler!: PostgresReconciler;
   /** It is kept, because building it for each job would take a fifth of a worker's CPU time. */
   #capabilities: StorageCapabilities = { ...CAPABILITIES, durability: 'unknown' };
 
@@ -163,10 +163,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const bookmarks = (this.#bookmarks = new Bookmarks(run, this.#clock, () => this.#watch.snapshot.ageMs));
     this.#setUpWaiting(ownsSession);
     const wake = (queue: string): void => this.#pending.wake(queue);
-    this.#reconciler = new Reconciler(run, bookmarks, wake, this.#warn);
+    this.#reconciler = new PostgresReconciler(run, bookmarks, wake, this.#warn);
     const { reconcile } = this.#reconciler;
     const locks = new LockWaits(this.#clock);
-    this.#enqueuer = new Enqueuer(run, locks, reconcile);
+    this.#enqueuer = new EnqueueCalls(run, locks, reconcile);
     this.#deliveries = new DeliveryCalls(run, locks, reconcile);
     this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks, wake);
     this.#reads = new SharedReads(run);
@@ -176,7 +176,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#changes = new JobChanges(run, locks, reconcile);
     this.#operator = new OperatorCalls(this.#reads.run, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
-    this.#pruner = new Pruner(run, this.#clock, bookmarks);
+    this.#pruner = new PostgresPruner(run, this.#clock, bookmarks);
     this.#schedules = new ScheduleCalls(run);
     this.#records = new RecordCalls(run, this.#clock);
     this.#notifier = new JobNotifier({

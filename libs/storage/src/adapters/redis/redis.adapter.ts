@@ -23,7 +23,7 @@ import { exchangeAll, isOperation, splitBetweenClaims, weighWorkerCall } from '.
 import type { WorkerCall, WorkerReply } from './delivery/exchange-calls.js';
 import { HeldLeases } from './delivery/held-leases.js';
 import { JobNotifier } from './delivery/job-notifier.js';
-import { Reaper } from './delivery/reaper.js';
+import { RedisReaper } from './delivery/reaper.js';
 import { decodeReply, enqueueAll, weighCall, type EnqueueCall, type EnqueueReply } from './enqueue/enqueue-calls.js';
 import { importAll, importAllHolds } from './enqueue/import-calls.js';
 import { MAX_WEIGHT, type ScriptRunner } from './lua/script.js';
@@ -75,7 +75,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #notifier: JobNotifier;
   readonly #held: HeldLeases;
   readonly #repair: IndexRepair;
-  readonly #reaper: Reaper;
+  readonly #reaper: RedisReaper;
   readonly #counts: LastKnown<JobCounts>;
   readonly #queues: LastKnown<QueueCounts[]>;
   readonly #backlog: LastKnown<Backlog[]>;
@@ -165,7 +165,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const release = (job: JobRecord): Promise<void> => this.doRelease(job, 0);
     const send = (step: ClaimStep): Promise<ClaimStepReply> => this.#workerCalls.push(step) as Promise<ClaimStepReply>;
     this.#pending = createClaims({ send, notifier: this.#notifier, probe, held, clock, release });
-    this.#reaper = new Reaper({
+    this.#reaper = new RedisReaper({
       ...parts,
       runner,
       onDied: (jobs) => this.postDeathNotices(jobs),

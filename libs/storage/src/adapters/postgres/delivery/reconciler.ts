@@ -25,7 +25,7 @@ export const RECONCILE: Statement = { ...reconcileFrom(0), name: 'orchd_reconcil
 const MAX_ROUNDS = 20;
 
 /** Processes the hints that committed changes have left: it fills free slots, wakes waiting jobs and merges unique jobs. */
-export class Reconciler {
+export class PostgresReconciler {
   readonly #batcher = new CommandBatcher<null, null>({
     send: async (calls) => {
       await this.#runRounds();
@@ -70,4 +70,4 @@ export class Reconciler {
   }
 }
 
-export type Reconcile = Reconciler['reconcile'];
+export type Reconcile = PostgresReconciler['reconcile'];

@@ -24,7 +24,7 @@ const NO_LIMIT = '0';
 const KEY_WAIT = '1s';
 
 /** Enqueues jobs on the storage's own connections. Concurrent calls share a statement when possible. */
-export class Enqueuer {
+export class EnqueueCalls {
   /**
    * `new` batches calls whose jobs have no id or dedupe key of their own, and so cannot conflict. `named` batches calls that have a single job
    * with an id or a dedupe key.

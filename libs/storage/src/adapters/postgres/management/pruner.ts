@@ -133,7 +133,7 @@ interface Survey {
  * Deletes the jobs that a policy does not keep (R16). It counts the jobs of a rule only near its limit, and if one has finished or expired since.
  * No index has the finished jobs by queue, so it remembers where the jobs of each rule are, and scans only between those turns.
  */
-export class Pruner {
+export class PostgresPruner {
   #survey: Survey | null = null;
 
   constructor(

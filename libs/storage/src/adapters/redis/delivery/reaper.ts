@@ -42,7 +42,7 @@ export interface ReaperParts {
  * once (R7), and a backward jump would delay the recovery of lost jobs (R9). The reaper detects jumps by comparing the Redis clock with
  * this process's monotonic clock. After a jump, it shifts the leases and requeues nothing until the next call.
  */
-export class Reaper {
+export class RedisReaper {
   #lastReading: ClockReading | null = null;
   /** The time from the last call until the earliest lease expires. It is 0 if that call failed. */
   nextExpiryMs = 0;
