@@ -88,3 +88,4 @@ export {
 } from './remote-workers/remote-workers.js';
 export { /** @deprecated Internal to orchd. */ type SchedulesHost } from './schedule/schedules.js';
 export { awaitsCrashTurn, isCrashSuspect } from './worker-pool/claim/crash-suspects.js';
+export { maskUserData } from './saved/user-data.js';

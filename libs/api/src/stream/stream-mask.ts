@@ -1,9 +1,8 @@
+import { maskUserData } from '@orchd/queue';
 import type { CallName, JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
 import type { Redaction, ValueKind } from '../access/redaction.js';
 import type { HttpRequest } from '../http/http-message.js';
 
-/** The names of the saved values that contain no user data, apart from error messages. */
-const OWN_VALUE = /^(?!orchd:cleanup-result:)(orchd|sleep|children|failure|attempts|version)[:#]/;
 /** The notice of a done job can end with its result. */
 const DONE_NOTICE = /^(\S+ \S+ =\S+ )(.*)$/s;
 
@@ -19,7 +18,7 @@ export class StreamMask {
     if (name === 'get' || name === 'getByKey' || name === 'cancel') return reply && this.#job(reply as JobRecord);
     if (name === 'list') return { ...(reply as JobPage), jobs: (reply as JobPage).jobs.map((job) => this.#job(job)) };
     // A worker needs the values of signals too.
-    if (name === 'signals') return (reply as StoredSignal[]).map((signal) => ({ ...signal, text: this.#text('step', signal.text) }));
+    if (name === 'signals' && this.#hides('step')) return (reply as StoredSignal[]).map((signal) => this.#signal(signal));
     if (name === 'saved' && this.#hides('step')) {
       return { ...(reply as SavedPage), values: (reply as SavedPage).values.map((value) => ({ ...value, text: this.#saved(value) })) };
     }
@@ -68,14 +67,17 @@ export class StreamMask {
     });
   }
 
-  /** If the name is a hash, the JSON follows the first line. The start of a JSON text cannot be masked, so it is dropped. */
+  #signal(signal: StoredSignal): StoredSignal {
+    return { ...signal, text: maskUserData('signal', signal.name, signal.text, (json) => this.#text('step', json)) };
+  }
+
+  /** The start of a JSON text cannot be masked, so it is dropped. */
   #saved({ name, state, text, omitted }: SavedValue): string | null {
     if (state !== null) return state === 'done' && text ? this.#text('result', text) : text;
-    if (!text || OWN_VALUE.test(name)) return text;
-    const start = /^\w+#/.test(name) ? text.indexOf('\n') + 1 : 0;
-    const kind = /^signal[:#]/.test(name) ? 'signal' : 'step';
-    const mask = (value: unknown): unknown => this.redaction.maskSaved(this.request, { kind, value });
-    return text.slice(0, start) + (omitted ? '' : mapJson(text.slice(start), '', mask));
+    if (!text) return text;
+    return maskUserData('value', name, text, (json, kind) =>
+      omitted ? '' : mapJson(json, '', (value) => this.redaction.maskSaved(this.request, { kind, value })),
+    );
   }
 
   /** The paths cannot be applied to a string that is not JSON, so all of it is hidden. */

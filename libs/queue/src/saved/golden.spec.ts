@@ -3,6 +3,8 @@ import { DiscardJob, RateLimited } from '../handler/thrown-outcomes.js';
 import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { until } from '../worker-pool/pool.fixture.js';
 import { awaitedMark, invalidStreak, refusalStreak, RESERVED, seenChild, wasRetriedSince } from './reserved.js';
+import { readRetryLine, retryLine } from './retry-line.js';
+import { maskUserData } from './user-data.js';
 
 const golden = JSON.parse(readFileSync(new URL('golden.json', import.meta.url), 'utf8')) as Record<string, Record<string, string>>;
 
@@ -93,4 +95,21 @@ it.each([
   [{ epoch: 9, starts: 3 }, undefined, false],
 ])('decides from %j and the mark %j whether there was a retry', (then, mark, expected) => {
   expect(wasRetriedSince(then, { epoch: 9, starts: 3, releases: 0 }, mark)).toBe(expected);
+});
+
+it('reads and writes the log line of a retry exactly as golden.json has it', () => {
+  const [step, message, at] = ['charge "EU"', 'declined:\ntry later', Date.UTC(2030, 0)];
+  const line = golden.log!.retry;
+  expect(retryLine(3, step, { failed: 1, maxAttempts: 2, error: { name: 'Error', message }, failedAt: at })).toBe(line);
+  expect(readRetryLine(3, line)).toEqual({ step, error: message, at });
+  expect(readRetryLine(4, line)).toBeUndefined();
+});
+
+it('masks only the steps, cursors and signal waits of golden.json', () => {
+  const signals = ['orchd:wait', 'orchd:no-retry', 'orchd:retry-from'];
+  const stored = [...Object.entries(golden.workflow!), ...(golden['retry from a step'] as unknown as [string, string][])];
+  const changed = stored.filter(
+    ([name, text]) => maskUserData(signals.includes(name) ? 'signal' : 'value', name, text, () => '?') !== text,
+  );
+  expect(changed.map(([name]) => name.split('#')[0])).toEqual(['cursor:cursor', 'signal:returned', 'step', 'step:charge', 'step:a']);
 });

@@ -3,11 +3,11 @@ import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/sto
 import { NO_RETRY_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { idPrefix } from './child-ids.js';
+import { RESERVED_PREFIXES } from './reserved.js';
 import { firstSaved, savedValues } from './saved-values.js';
 
 /** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
 export { NO_RETRY_SIGNAL };
-const ACTED_ON = 'orchd:acted-on:';
 /** The text of a parent's value if it applies only to the children that have saved steps. An empty text applies to all children. */
 const WITH_STEPS = 'with-steps';
 /** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */
@@ -40,7 +40,7 @@ export async function markChildrenActedOn(
   coversAll = true,
 ): Promise<void> {
   const prefix = typeof name === 'string' ? idPrefix(parent, name) : '';
-  const key = name === undefined ? `${ACTED_ON}all` : actedOnKey(parent, prefix);
+  const key = name === undefined ? `${RESERVED_PREFIXES.actedOn}all` : actedOnKey(parent, prefix);
   const text = coversAll ? '' : WITH_STEPS;
   const saved = await savedText(storage, parent, key);
   if (saved === '' || saved === text) return;
@@ -106,7 +106,7 @@ export async function actedOnFacts(storage: StorageAdapter, { id }: JobRecord, t
 
 /** The name of the parent's value for the call that created this child. */
 export function actedOnKey(parent: JobRecord, childId: string): string {
-  return `${ACTED_ON}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
+  return `${RESERVED_PREFIXES.actedOn}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
 }
 
 async function covers(storage: StorageAdapter, text: string, id: string): Promise<boolean> {

@@ -4,7 +4,7 @@ import type { JobRecord, JobState } from '@orchd/storage/core';
 import type { CLEAN_UP_VALUE, RETRIED_VALUE } from '@orchd/storage/internal';
 import { stringify } from '../job/json-text.js';
 
-/** The names of the reserved saved values. The storage acts on the last two. */
+/** The names of the reserved saved values. The storage acts on the last two. `redact` skips them all, so they must hold no user data. */
 export const RESERVED = {
   started: 'orchd:started',
   remove: 'orchd:remove',
@@ -16,6 +16,9 @@ export const RESERVED = {
   retried: 'orchd:retried' satisfies typeof RETRIED_VALUE,
   cleanUp: 'orchd:cleanup' satisfies typeof CLEAN_UP_VALUE,
 } as const;
+
+/** The prefixes of the reserved values that belong to a `ctx.children` call. `redact` skips these too. */
+export const RESERVED_PREFIXES = { enqueued: 'orchd:enqueued:', seen: 'orchd:seen:', actedOn: 'orchd:acted-on:' } as const;
 
 /** The kind of shared record that each process with workers keeps alive. */
 export const PROCESS_RECORDS = 'process';
@@ -69,7 +72,7 @@ function callDigest(call: string | null): string {
 
 /** The name of the value which records that a `ctx.children` call has enqueued all of its requests. */
 export function enqueuedKey(call: string): string {
-  return `orchd:enqueued:${callDigest(call)}`;
+  return `${RESERVED_PREFIXES.enqueued}${callDigest(call)}`;
 }
 
 interface SeenChild {
@@ -80,7 +83,7 @@ interface SeenChild {
 /** The outcome of a child that was not done when the handler read it. The name is the prefix of that reading, followed by the child's id. */
 export const seenChild = {
   prefix: (call: string | null, reading: number, inCleanUp: boolean): string =>
-    `orchd:seen:${callDigest(call)}:${inCleanUp ? 'c' : ''}${reading}:`,
+    `${RESERVED_PREFIXES.seen}${callDigest(call)}:${inCleanUp ? 'c' : ''}${reading}:`,
   text: ({ state, error }: SeenChild): string => (error === null ? state : `${state} ${error}`),
   read(text: string): SeenChild {
     const [state] = text.split(' ', 1) as [JobState];
