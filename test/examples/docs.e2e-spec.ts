@@ -84,12 +84,13 @@ describe('the examples in the docs', () => {
 });
 
 describe.each([
-  ['docs/README.md', MANUAL],
-  ['docs/adr/README.md', pagesIn('docs/adr')],
-])('the index %s', (index, pages) => {
+  ['docs/README.md', MANUAL.filter((page) => !/^docs\/internals\/(?!README)/.test(page)), 30],
+  ['docs/internals/README.md', pagesIn('docs/internals'), 3],
+  ['docs/adr/README.md', pagesIn('docs/adr'), 30],
+])('the index %s', (index, pages, fewest) => {
   it('lists every page', () => {
     const listed = linksOf(index).map(({ target }) => target);
-    expect(pages.length).toBeGreaterThan(30);
+    expect(pages.length).toBeGreaterThan(fewest);
     expect(pages.filter((page) => page !== index && !listed.includes(page))).toEqual([]);
   });
 });

@@ -48,7 +48,7 @@ const REASONS: Record<RequeueReason, string> = { hung: 'its worker hung', lease_
 const FINAL: readonly JobState[] = ['done', 'dead', 'cancelled'];
 const OPEN: readonly JobState[] = ['delayed', 'ready', 'active'];
 
-/** Stores jobs in an SQLite file that only one process may open. The rules R1 to R16 are described in docs/reference/semantics.md. */
+/** Stores jobs in an SQLite file that only one process may open. The rules R1 to R16 are described in docs/internals/rules.md. */
 export class SqliteStorageAdapter extends StorageAdapter {
   readonly capabilities: StorageCapabilities;
   readonly #path: string;

@@ -1,4 +1,4 @@
-// The types of groups, unique keys and children. Their rules are R17-R25 and R36 in docs/reference/semantics.md.
+// The types of groups, unique keys and children. Their rules are R17-R25 and R36 in docs/internals/rules.md.
 
 /** Limits how many related jobs of a queue run at the same time, across all processes (R17). */
 export interface JobGroup {

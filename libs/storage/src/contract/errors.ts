@@ -1,6 +1,6 @@
 /**
  * Every public error has one of these codes. Codes are stable and messages are not, so programs should check the code.
- * `libs/storage/README.md` explains each code.
+ * `docs/reference/errors.md` explains each code.
  */
 export type ErrorCode =
   | 'invalid_argument'

@@ -1,4 +1,4 @@
-// The types and rules of retention, edits and list filters, which are R27-R30 in docs/reference/semantics.md.
+// The types and rules of retention, edits and list filters, which are R27-R30 in docs/internals/rules.md.
 import { OrchdError } from './errors.js';
 import type { JobMeta, JobRecord, JobState } from './job-record.js';
 

@@ -1,4 +1,4 @@
-// What the storages share about saved values. The rules are R26, R40 and R41 in docs/reference/semantics.md.
+// What the storages share about saved values. The rules are R26, R40 and R41 in docs/internals/rules.md.
 import { OrchdError } from './errors.js';
 import type { SavedValue } from './storage-types.js';
 

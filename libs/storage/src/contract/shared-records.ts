@@ -1,4 +1,4 @@
-// Shared records, broadcasts and the death notices that use both. Their rules are R32-R34 in docs/reference/semantics.md.
+// Shared records, broadcasts and the death notices that use both. Their rules are R32-R34 in docs/internals/rules.md.
 import type { Clock } from './clock.js';
 import { InvalidArgumentError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';

@@ -1,4 +1,4 @@
-// The types and arguments of signals. Their rules are R37 and R38 in docs/reference/semantics.md.
+// The types and arguments of signals. Their rules are R37 and R38 in docs/internals/rules.md.
 import { InvalidArgumentError, OrchdError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';
 import type { SignalWait, Transaction, TransactionOption } from './storage-types.js';

@@ -33,7 +33,7 @@ const NOTE_PATTERN = new RegExp(`^[ -~]{1,${LIMITS.savedNote}}$`);
 /**
  * The contract that every storage implements, and its injection token. Each method validates its arguments and then calls the adapter's
  * `do...` method of the same name, which {@link StorageBackend} declares. The numbered rules, such as R4, are in
- * docs/reference/semantics.md.
+ * docs/internals/rules.md.
  *
  * The methods form three levels. An adapter that implements the **core** is complete and passes the conformance kit. **Management** and
  * **composition** are optional: each of their methods has a default, and an adapter can add them one capability at a time.

@@ -26,7 +26,7 @@ import {
 } from './transitions.js';
 
 /**
- * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/reference/semantics.md.
+ * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/internals/rules.md.
  *
  * The methods are synchronous, and use neither a clock nor a disk. Each checks the call, decides on an event, applies it and returns it for the
  * journal, or returns null if it has no event of its own. Enqueueing has two steps, because a job becomes visible only once it is durable

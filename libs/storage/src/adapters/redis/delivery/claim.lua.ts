@@ -50,7 +50,7 @@ local function admit_due()
   drained = {}
 end
 
--- Makes due jobs ready, in order of their due time (rule R10 in docs/reference/semantics.md).
+-- Makes due jobs ready, in order of their due time (rule R10 in docs/internals/rules.md).
 local function promote_due()
   if not may_have_due_jobs then return end
   local ids = redis.call('ZRANGEBYSCORE', DELAYED, '-inf', NOW, 'LIMIT', 0, ${LIMITS.promote})
