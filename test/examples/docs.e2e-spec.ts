@@ -68,9 +68,9 @@ describe('the examples in the docs', () => {
     /// <reference types="jest" />
     declare global {
       const queue: import('orchd').Queue, handlers: import('orchd').HandlerDefinitions, id: string, token: string;
-      const app: import('@nestjs/common').INestApplication, mailer: object;
+      const app: import('@nestjs/common').INestApplication;
       function findUser(cookie: string | null | undefined): Promise<import('orchd/http').Caller | null>;
-      class Mailer {}
+      const sendMail: ReturnType<typeof import('orchd').defineJob<{ to: string }>>;
       class MailModule {}
       const MyStorageAdapter: typeof import('orchd/storage/memory').MemoryStorageAdapter;
     }`;

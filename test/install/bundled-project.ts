@@ -52,7 +52,7 @@ export async function deployTraced(project: string, target: string): Promise<voi
 
 /** Writes the Next.js application of docs/getting-started/bundlers.md. `POST /hello` runs the handler in `lib/queue.ts`. */
 export function writeNextProject(folder: string): void {
-  for (const [, name, text] of PAGE.matchAll(/^\/\/ (\S+)\n(.*?)^```$/gms)) {
+  for (const [, name, text] of PAGE.split('## webpack')[0]!.matchAll(/^\/\/ (\S+)\n(.*?)^```$/gms)) {
     mkdirSync(dirname(join(folder, name!)), { recursive: true });
     writeFileSync(join(folder, name!), text!);
   }

@@ -28,11 +28,12 @@ void main();
 `;
 
 /**
- * Writes a CommonJS Nest project with the thread handler and the webpack configuration of docs/guides/handlers.md. It needs the packages of
+ * Writes a CommonJS Nest project with the thread handler and the webpack configuration that the manual describes. It needs the packages of
  * Nest 11.
  */
 export function writeWebpackProject(directory: string, isMonorepo: boolean): void {
-  const page = readFileSync(join(import.meta.dirname, '../../docs/guides/handlers.md'), 'utf8');
+  const read = (file: string) => readFileSync(join(import.meta.dirname, '../../docs', file), 'utf8');
+  const page = read('guides/threads.md') + read('getting-started/bundlers.md');
   const example = (name: string) => new RegExp(`^// ${name}\\n(.*?)^\`\`\`$`, 'ms').exec(page)![1]!;
   const root = isMonorepo ? 'apps/photos' : '.';
   const outDir = join('dist', root);
