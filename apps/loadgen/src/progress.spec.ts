@@ -1,4 +1,5 @@
 import { Writable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { createProgress } from './progress.js';
 import { fakeTerminal } from './run.fixture.js';
 import { realEnvironment } from './environment.js';
@@ -32,7 +33,7 @@ describe('progress without a terminal', () => {
 });
 
 describe('progress on a terminal', () => {
-  it('draws a bar and restores the cursor', () => {
+  it('draws a bar and restores the cursor', async () => {
     const terminal = fakeTerminal();
     const progress = createProgress(terminal, 100, realEnvironment);
 
@@ -40,7 +41,7 @@ describe('progress on a terminal', () => {
     progress.stop();
     progress.stop();
 
-    const drawn = String(terminal.read());
+    const drawn = await text(terminal.end());
     expect(drawn).toContain('40/100 finished | 80 submitted');
     expect(drawn.lastIndexOf('\u001B[?25h')).toBeGreaterThan(drawn.lastIndexOf('\u001B[?25l'));
   });

@@ -17,6 +17,9 @@ describePostgres('managing jobs on PostgreSQL', () => {
     await server.do('CREATE EXTENSION pg_stat_statements');
   });
 
+  // PostgreSQL 18 counts statements that differ only in their schema together, under the text that it saw first.
+  beforeEach(() => server.do('SELECT pg_stat_statements_reset()'));
+
   afterEach(async () => {
     for (const close of toClose.splice(0).reverse()) await close();
   });
