@@ -252,6 +252,7 @@ export class WorkerPool {
       this.storage.subscribe((event) => {
         if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);
       }),
+      this.registry.subscribe(() => this.#monitor.refreshInterval()),
       this.registry.subscribe(() => this.#claim()),
       this.registry.subscribe(() => this.#member.announce()),
     ];

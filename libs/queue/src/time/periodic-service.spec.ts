@@ -6,12 +6,13 @@ class Probe extends PeriodicService {
   protected readonly name = 'probe';
   override ticksAtStart = false;
   override jitter = 0;
+  everyMs = 100;
   readonly lateness: number[] = [];
   signal: AbortSignal | null = null;
   work: (() => void | Promise<void>) | null = null;
 
   protected intervalMs(): number {
-    return 100;
+    return this.everyMs;
   }
 
   protected tick(signal: AbortSignal, lateMs: number): void | Promise<void> {
@@ -146,6 +147,17 @@ describe('PeriodicService', () => {
     clock.slept = 5000;
     clock.advance(100);
     expect(probe.lateness).toEqual([0, 5000]);
+    await probe.stop();
+  });
+
+  it('replaces its timer when the interval becomes shorter, but never postpones a tick', async () => {
+    probe.start();
+    probe.everyMs = 10;
+    probe.refreshInterval();
+    clock.advance(9);
+    probe.refreshInterval();
+    clock.advance(1);
+    expect([probe.lateness, clock.pendingTimers]).toEqual([[0], 1]);
     await probe.stop();
   });
 

@@ -19,6 +19,7 @@ export abstract class PeriodicService {
   readonly #random: () => number;
   #running: AbortController | null = null;
   #cancelTimer: (() => void) | null = null;
+  #dueMs = 0;
   #tick: Promise<void> | null = null;
   #isHastened = false;
   /** Whether the last tick failed. */
@@ -68,10 +69,17 @@ export abstract class PeriodicService {
     this.#run(this.#running.signal, 0);
   }
 
+  /** Applies a shorter interval to the current wait. A tick that is due sooner keeps its timer, so it still reports how late it is. */
+  refreshInterval(): void {
+    if (!this.#running || !this.#cancelTimer || this.#dueMs <= this.clock.monoMs() + this.intervalMs()) return;
+    this.#cancelTimer();
+    this.#wait(this.#running.signal);
+  }
+
   #wait(signal: AbortSignal): void {
     const interval = this.intervalMs() * (1 + this.jitter * this.#random());
-    const due = this.clock.monoMs() + interval;
-    this.#cancelTimer = this.clock.setTimer(interval, () => this.#run(signal, Math.max(0, this.clock.monoMs() - due)));
+    this.#dueMs = this.clock.monoMs() + interval;
+    this.#cancelTimer = this.clock.setTimer(interval, () => this.#run(signal, Math.max(0, this.clock.monoMs() - this.#dueMs)));
   }
 
   #run(signal: AbortSignal, lateMs: number): void {

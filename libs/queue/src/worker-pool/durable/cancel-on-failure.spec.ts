@@ -49,10 +49,8 @@ it.each([
   const late = latch();
   await w.start(() => w.ran.push('start') && late.promise, { ...options, ...limits });
   await until(() => w.ran.length > 0, 'the handler');
-  await until(() => {
-    w.f.clock.advance(10);
-    return w.ran.length > 1;
-  }, 'the clean-up');
+  w.f.clock.advance(125);
+  await until(() => w.ran.length > 1, 'the clean-up');
   late.open();
   expect([(await w.finish()).state, w.ran]).toEqual(['cancelled', ['start', `refund ${code}`]]);
 });

@@ -153,10 +153,9 @@ describe('Monitor', () => {
     expect((await fixture.record(id)).requeues).toBeGreaterThan(0);
   });
 
-  it('scans often enough for the shortest heartbeat timeout of any handler', async () => {
+  it('scans often enough for the shortest heartbeat timeout, as soon as its handler is registered', async () => {
     await start({ heartbeatTimeoutMs: 100 * HB });
     fixture.handle('quick', { heartbeatTimeoutMs: HB });
-    await pass(25 * HB); // This is the scan that was scheduled before the handler was registered.
     await fixture.enqueue('quick');
     await fixture.entry(1);
     await pass(HB * 1.25 + 10);
@@ -176,6 +175,20 @@ describe('Monitor', () => {
     expect(await fixture.record(id)).toMatchObject({ state: 'active', requeues: 0 });
     await pass(HB);
     expect((await fixture.record(id)).requeues).toBe(1);
+  });
+
+  it.each([1, 40])('spares a healthy job if the event loop is blocked while %i handlers are loaded and registered', async (handlers) => {
+    await start();
+    const id = await fixture.enqueue('job');
+    const entry = await fixture.entry(1);
+    for (let i = 1; i <= handlers; i++) {
+      fixture.clock.stall((2 * HB) / handlers);
+      fixture.handle(`plugin-${i}`, { heartbeatTimeoutMs: HB - i });
+    }
+    await pass(HB / 2);
+    expect(entry.ctx.signal.aborted).toBe(false);
+    entry.resolve();
+    expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, requeues: 0 });
   });
 
   it('still detects a hung worker when the event loop stalls constantly', async () => {
