@@ -62,6 +62,26 @@ it('counts each run once with several writers whose writes have unknown outcomes
   }
 });
 
+it('does not let a delayed write replace the newer sum of another writer', async () => {
+  const change = storage.changeRecord.bind(storage);
+  let deliver: (() => void) | undefined;
+  jest.spyOn(storage, 'changeRecord').mockImplementation(async (record) => {
+    if (record.kind === 'history' && !deliver) await new Promise<void>((resolve) => (deliver = resolve));
+    return change(record);
+  });
+  start();
+  const { figures } = start();
+  for (let minute = 0; minute < 5; minute++) {
+    figures.ran(MAIL, 'done', 1);
+    await pass(1);
+  }
+  await pass(4);
+  deliver!();
+  await pass(0);
+  await loseFigures();
+  await expectDone(5);
+});
+
 it('keeps the last minutes across a restart, also for a worker that outlives it', async () => {
   const [service, worker] = [start(), new FigureRecorder(storage, clock)];
   worker.ran(MAIL, 'done', 1);

@@ -254,6 +254,13 @@ describe('Declared schedules', () => {
     expect(await ids()).toEqual(expected);
   });
 
+  it('record the cancellation of a run durably, so that it survives a restart of the storage', async () => {
+    await start(another(NIGHTLY));
+    const changeRecord = jest.spyOn(fixture.storage, 'changeRecord');
+    await fixture.queue.cancel(FIRST);
+    expect(changeRecord).toHaveBeenCalledWith(expect.objectContaining({ kind: 'cancelled-run', name: FIRST, durable: true }));
+  });
+
   it('cancel a run again that an older worker has enqueued after pruning', async () => {
     await start(another(NIGHTLY));
     await fixture.queue.cancel(FIRST);

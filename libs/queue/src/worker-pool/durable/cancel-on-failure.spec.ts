@@ -127,6 +127,28 @@ it.each([
   expect(w.ran).toEqual(['check', 'refund discarded']);
 });
 
+it('does not cancel a later job with the same id after it has lost its lease', async () => {
+  const { storage, pool } = w.f;
+  const save = storage.save.bind(storage);
+  const [saved, reply] = [latch(), latch()];
+  const slowSave = jest.spyOn(storage, 'save').mockImplementation(async (lease, name, ...rest) => {
+    await save(lease, name, ...rest);
+    if (name !== RESERVED.failure) return;
+    slowSave.mockRestore();
+    saved.open();
+    await reply.promise;
+  });
+  await w.start(fail, options);
+  await saved.promise;
+  await storage.requeue(await w.f.record(w.id), 'lease_expired');
+  await w.f.inState(w.id, 'cancelled');
+  await storage.forget(w.id);
+  await w.f.enqueueRaw({ id: w.id, delayMs: HOUR });
+  reply.open();
+  await until(() => pool.isQuiet, 'the first delivery to settle');
+  expect((await w.f.record(w.id)).state).toBe('delayed');
+});
+
 it('leaves a job dead that could not ask for a clean-up', async () => {
   const save = jest
     .spyOn(w.f.storage, 'save')

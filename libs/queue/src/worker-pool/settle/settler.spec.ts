@@ -94,6 +94,22 @@ describe('Settler', () => {
     expect((await fixture.queue.stats()).requeued).toBe(1);
   });
 
+  it('retries a failed ack on a shared storage for as long as the lease lasts', async () => {
+    await start(true);
+    const id = await fixture.enqueue('job');
+    fixture.storage.fail('ack', unknown);
+    (await fixture.entry(1)).resolve('kept');
+    await turns();
+    for (let s = 0; s < 7; s++) {
+      fixture.clock.advance(1000);
+      await turns();
+    }
+    expect(fixture.storage.calls.ack).toBe(8);
+    fixture.storage.heal('ack');
+    fixture.clock.advance(1000);
+    expect(await fixture.inState(id, 'done')).toMatchObject({ result: '"kept"', starts: 1 });
+  });
+
   it('gives up when the lease expires on a shared storage, which requeues the job by itself', async () => {
     await start(true);
     await fixture.enqueue('job');
