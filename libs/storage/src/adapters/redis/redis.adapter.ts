@@ -15,6 +15,7 @@ import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
+import { SendWindow } from './connection/send-window.js';
 import { createClaims, type ClaimStep, type ClaimStepReply } from './delivery/claim-calls.js';
 import { ackAndRemoveOp, ackOp, DeliveryReply, extendOp, leaseLost, nackOp, progressOp, releaseOp } from './delivery/delivery-ops.js';
 import { andPublishOp, holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp } from './delivery/delivery-ops.js';
@@ -33,7 +34,7 @@ import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
 import { isPaused, pause } from './management/pause.lua.js';
 import { LastKnown, ReadCalls } from './management/read-calls.js';
-import { DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
+import { commandTimeout, DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
 import { IndexRepair } from './repair/index-repair.js';
 import { KeyNames } from './schema/key-names.js';
 import { ServerExport } from '../../moving/server-export.js';
@@ -109,10 +110,11 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     this.#outage = connections.outage;
     this.#repair = new IndexRepair({ ...parts, client: commands });
 
+    const window = new SendWindow(realClock, commandTimeout(options));
     const run: typeof commands.run = (script, args) => {
       // An idle worker claims, reaps and prunes, which must not keep the probe running.
       if (script.mode === 'write') probe.schedule();
-      return connections.run(script, args).catch((error: unknown) => {
+      return window.track(args, connections.run(script, args)).catch((error: unknown) => {
         // A script that failed partway may have left a job out of its indexes.
         if (hasCode(error, 'outcome_unknown') && replyCode(error.cause) !== '') repair();
         if (hasCode(error, 'storage_unavailable') || hasCode(error, 'storage_full')) probe.hurry();
@@ -133,7 +135,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
     // If Redis syncs before it replies, splitting a batch would cost a second fsync.
     const splits = (): boolean => connections.durability !== 'fsync';
-    const limiter = new ConcurrencyLimiter(() => MAX_IN_FLIGHT, splits);
+    const limiter = new ConcurrencyLimiter(() => (window.isFull ? 1 : MAX_IN_FLIGHT), splits);
     const shared = { limiter, limit: MAX_WEIGHT };
     this.#enqueues = new CommandBatcher({
       ...shared,
