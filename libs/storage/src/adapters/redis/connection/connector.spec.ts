@@ -11,8 +11,10 @@ import { describeRedis, freePort, RedisServer } from '../redis-server.fixture.js
 import { Certificates } from './certificates.fixture.js';
 import { Connection } from './connection.js';
 import { Connector, type ConnectorOptions } from './connector.js';
+import { describeErrorSecrets } from './error-secrets.fixture.js';
 import { createClient, NODE_TIMEOUT_MS } from './ioredis-client.js';
 import { parseRedisUrl } from './redis-url.js';
+import { TcpProxy } from './tcp-proxy.fixture.js';
 
 const KEY = '{orchd}:fmt';
 const TIMEOUT_MS = 1000;
@@ -65,6 +67,30 @@ describeRedis('a connection to Redis', () => {
 
   it.each(kinds)('rejects the untrusted certificate of a %s, and reports the remedy', async (kind) => {
     await expect(connect(urlOf(kind))).rejects.toThrow(/ORCHD_REDIS_CA_FILE.*sslmode=no-verify/);
+  });
+
+  describeErrorSecrets();
+
+  it.each(kinds)('reports the scheme that connects to a TLS port through a %s', async (kind) => {
+    const url = `${urlOf(kind)}?sslmode=no-verify`;
+    const failure = connect(urlOf(kind).replace('rediss', 'redis'), { sentinelTLS: { rejectUnauthorized: false } });
+    await expect(failure).rejects.toThrow(`If the server requires TLS, use a ${new URL(url).protocol}// URL.`);
+    expect(await (await open(url)).call('ping')).toBe('PONG');
+  });
+
+  it('reports the setting for Sentinels that require TLS', async () => {
+    await expect(connect(urlOf('Sentinel'), {})).rejects.toThrow('set ORCHD_REDIS_SENTINEL_TLS=on');
+  });
+
+  it('does not suggest TLS for a closed port, or for a server that has worked without it', async () => {
+    const wire = await TcpProxy.before(server.port);
+    const { url } = wire;
+    const connector = new Connector({ target: parseRedisUrl(url), key: KEY, name: 'test', timeoutMs: 30_000 });
+    const { signal } = new AbortController();
+    await connector.connect(signal);
+    wire.cut();
+    await expect(connector.connect(signal).finally(() => wire.close())).rejects.toThrow(/^(?!.*TLS)cannot connect/);
+    await expect(connect(url)).rejects.toThrow(/^(?!.*TLS).*ECONNREFUSED/);
   });
 
   it('reports the remedy for a certificate with another name', async () => {

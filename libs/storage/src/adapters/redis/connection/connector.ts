@@ -4,7 +4,7 @@ import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
 import { createClient, NODE_TIMEOUT_MS, replyWithin } from './ioredis-client.js';
 import type { Address, RedisTarget } from './redis-url.js';
-import { replyCode, translate } from './reply-errors.js';
+import { removeArguments, replyCode, translate } from './reply-errors.js';
 import { assertVersion, parseInfo, UnfitServerError, type ServerFacts } from './server-facts.js';
 
 export interface ConnectorOptions {
@@ -46,6 +46,10 @@ const TLS_REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
   [/wrong version number|packet length too long/i, 'check that the port in the URL uses TLS'],
 ];
 
+/** A TLS port reacts to plain text by closing the connection, possibly after an alert that is not a valid reply. */
+const HUNG_UP = /Connection is closed|ECONNRESET|EPIPE|Stream isn't writeable|Protocol error|Unknown RESP type/;
+const SENTINELS_FAILED = /^All sentinels are unreachable.* Last error: /;
+
 /**
  * Connects to the master that holds the namespace: the given server, the master that the Sentinels report, or the Cluster node that owns
  * the slot. It remembers all nodes of a Cluster, so it can try another one when a node dies. Nodes and Sentinels that did not reply are
@@ -54,6 +58,7 @@ const TLS_REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
 export class Connector {
   #nodes: Address[];
   #sentinelsShareThePassword = false;
+  #hasConnected = false;
 
   constructor(private readonly options: ConnectorOptions) {
     this.#nodes = [...options.target.seeds];
@@ -123,6 +128,7 @@ export class Connector {
       // ioredis would wait for this reply before it sends INFO. The name is optional, and some users may not set it.
       redis.client('SETNAME', this.options.name).catch(() => undefined);
       const facts = parseInfo(await redis.info());
+      this.#hasConnected = true;
       assertVersion(facts);
       // If the server rejects the user or the database number, ioredis would continue without a user, or in database 0.
       if (replyCode(cause) !== '') throw cause;
@@ -133,15 +139,25 @@ export class Connector {
       if (error instanceof OrchdError) throw error;
       const { db } = this.options.target;
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
-      const { message, name } = (cause ?? error) as Error;
-      const last = (message || name).replace(/^All sentinels are unreachable.* Last error: /, '');
-      throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${withRemedy(last, node === null)}`, {
-        cause: cause ?? error,
-      });
+      cause ??= error;
+      removeArguments(cause);
+      const { message, name } = cause as Error;
+      const advice = signal.aborted ? null : this.#tlsAdvice(redis.options, SENTINELS_FAILED.test(message));
+      const reason = withRemedy((message || name).replace(SENTINELS_FAILED, ''), advice);
+      throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${reason}`, { cause });
     } finally {
       cancelDeadline();
       signal.removeEventListener('abort', abort);
     }
+  }
+
+  /** Returns what to check if a peer hangs up without a reason. A connection that has worked without TLS does not need it. */
+  #tlsAdvice({ tls, sentinels, sentinelTLS }: RedisOptions, isFromSentinel: boolean): string | null {
+    const usesTls = isFromSentinel ? sentinelTLS : tls;
+    if (usesTls) return sentinels ? 'If the Sentinels use TLS, check the CA, the certificate and the server name.' : null;
+    if (this.#hasConnected) return null;
+    if (isFromSentinel) return 'If the Sentinels use TLS, set ORCHD_REDIS_SENTINEL_TLS=on.';
+    return `If the server requires TLS, use a ${sentinels ? 'rediss+sentinel' : 'rediss'}:// URL.`;
   }
 
   /** The timeout is short if there are other Cluster nodes to try. With Sentinels, it includes the time to query each of them. */
@@ -217,11 +233,10 @@ export class Connector {
   }
 }
 
-function withRemedy(reason: string, hasSentinels: boolean): string {
+function withRemedy(reason: string, hangUpAdvice: string | null): string {
   const remedy = TLS_REMEDIES.find(([problem]) => problem.test(reason))?.[1];
   if (remedy !== undefined) return `${reason.trim()}; ${remedy}`;
-  const mayNeedTls = hasSentinels && /Connection is closed|ECONNRESET/.test(reason);
-  return mayNeedTls ? `${reason.replace(/\.$/, '')}. If the Sentinels use TLS, check the CA, the certificate and the server name.` : reason;
+  return hangUpAdvice !== null && HUNG_UP.test(reason) ? `${reason.replace(/\.$/, '')}. ${hangUpAdvice}` : reason;
 }
 
 /** Parses `MOVED 3999 127.0.0.1:6381`. The host is empty if the node does not know its own name. */

@@ -9,6 +9,7 @@ import { jest } from '@jest/globals';
 jest.unstable_mockModule('ioredis', () => import('ioredis-5'));
 const { describeRedis, RedisServer } = await import('../redis-server.fixture.js');
 const { add, take, useRedis } = await import('../adapter.fixture.js');
+const { describeErrorSecrets } = await import('./error-secrets.fixture.js');
 
 describeRedis('Redis through ioredis 5.3', () => {
   const redis = useRedis();
@@ -20,6 +21,8 @@ describeRedis('Redis through ioredis 5.3', () => {
     await adapter.ack(job!);
     expect(await adapter.get(id)).toMatchObject({ state: 'done' });
   }
+
+  describeErrorSecrets();
 
   it('runs jobs', () => runsAJob(redis.server.url));
 

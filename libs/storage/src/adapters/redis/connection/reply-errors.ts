@@ -28,6 +28,22 @@ const FULL =
   'Redis has reached its maxmemory limit. Raise maxmemory, or keep fewer finished jobs: lower keepFinished, or call ' +
   "queue.purge({ states: ['done'] }). Deleting a job frees its id and dedupe key";
 
+/** Redis appends this to its reply to an unknown command. */
+const QUOTED_ARGUMENTS = /, with args beginning with:.*/;
+
+/**
+ * Removes the failed command's arguments from an error of ioredis. They include passwords and payloads, and applications log errors with
+ * all their causes.
+ */
+export function removeArguments(error: unknown): void {
+  if (!(error instanceof Error)) return;
+  const { command } = error as { command?: { args: unknown[] } };
+  if (command) command.args = [];
+  if (!QUOTED_ARGUMENTS.test(error.message)) return;
+  error.message = error.message.replace(QUOTED_ARGUMENTS, '');
+  error.stack &&= error.stack.replace(QUOTED_ARGUMENTS, '');
+}
+
 /** Returns the code of an error reply, which is its first word, or an empty string for any other error. */
 export function replyCode(error: unknown): string {
   return error instanceof Error && error.name === 'ReplyError' ? (/^[A-Z]+/.exec(error.message)?.[0] ?? '') : '';
@@ -71,6 +87,7 @@ export function requiresReconnect(error: unknown): boolean {
  */
 export function translate(error: unknown, mode: ScriptMode): OrchdError {
   if (error instanceof OrchdError) return error;
+  removeArguments(error);
   const code = replyCode(error);
   const message = error instanceof Error ? error.message : String(error);
   if (code === 'OOM') return new OrchdError('storage_full', FULL, { cause: error });
