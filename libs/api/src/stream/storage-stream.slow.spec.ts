@@ -149,12 +149,12 @@ describe('a token with only the scope work', () => {
     }
   });
 
-  it('shares the signal orchd:retry-from with operators, but not with producers', async () => {
+  it('shares the signal orchd:retry-from with operators but not producers, and is not audited for it', async () => {
     await storage.enqueue([{ ...JOB, id: 'a' }]);
     const send = async (scope: string) => (await connectAs(scope)).signal('a', 'orchd:retry-from', '{"epoch":1}');
     expect([await send('work'), await send('operate')]).toEqual([true, true]);
     await expect(send('enqueue')).rejects.toMatchObject(FORBIDDEN);
-    expect(await trail()).toContainEqual(expect.objectContaining({ who: 'operate', action: 'signal' }));
+    expect(await trail()).toMatchObject([{ who: 'operate', action: 'signal' }]);
   });
 
   it('shares the signal orchd:no-retry with operators, who can read no other signal', async () => {

@@ -67,6 +67,7 @@ export class StorageStream {
     this.#held.set(caller.name, held);
     const connection = Symbol();
     const mask = this.redaction.appliesTo(request) ? new StreamMask(this.redaction, request) : null;
+    const isOperator = caller.scopes.includes('operate');
     const readsJobs = scopesOfCall('get', []).some((scope) => caller.scopes.includes(scope));
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);
@@ -74,20 +75,20 @@ export class StorageStream {
       if (name === 'ack') requireScope(caller, 'broadcast', scopesOfAckBroadcast(args));
       if (name === 'onBroadcast' && mask) args[1] = (text: string) => mask.broadcast(args[0], text);
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
-      if (name === 'release' && !caller.scopes.includes('operate')) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
+      if (name === 'release' && !isOperator) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
       if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {
         return this.trail.recordFor(caller.name, args[0] as RecordChange);
       }
       if (name === 'pause' && scopes.includes('work')) {
         const [queue, { forMs }] = args as [string, Required<PauseOptions>];
-        if (!caller.scopes.includes('operate')) return this.#pauseAsWorker(held, queue, forMs);
+        if (!isOperator) return this.#pauseAsWorker(held, queue, forMs);
         // A rate limit is not an operator's change, even if the worker's token has that scope.
         if (forMs <= MAX_WORKER_PAUSE_MS && held.isWorking(connection, queue)) return run();
       }
       if (!readsJobs && (name === 'promote' || name === 'updateJob')) return audit.run(name, args, () => this.#changeWait(name, args, run));
-      const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
-      if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
-      const result = isWorkerCancel ? this.#cancelAsWorker(held, args, run) : held.track(connection, name, args, run);
+      // Workers may make some of these calls too. Their entries would push those of operators out of the trail.
+      if (scopes[0] === 'operate' && isOperator) return audit.run(name, args, run);
+      const result = name === 'cancel' ? this.#cancelAsWorker(held, args, run) : held.track(connection, name, args, run);
       return mask ? result.then((value) => mask.reply(name, args, value)) : result;
     };
   }
