@@ -3,8 +3,15 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 /** How Node names the properties in which a resource keeps the `AsyncLocalStorage` stores that it has inherited, before and since Node 24. */
 const STORE_PROPERTIES = ['kResourceStore', 'context_frame'];
 
+/** Jest's `--detectOpenHandles` assumes that a resource keeps the process alive, unless its `hasRef` returns false. */
+class Context extends AsyncResource {
+  hasRef(): boolean {
+    return false;
+  }
+}
+
 /** Only `newResource` runs in this context, so no store is ever added to it. */
-let outside = new AsyncResource('orchd');
+let outside: AsyncResource = new Context('orchd');
 // This module may have been loaded during a request, and Node has no function that leaves all stores at once.
 for (const key of Object.getOwnPropertySymbols(outside)) {
   if (STORE_PROPERTIES.includes(key.description ?? '')) Reflect.deleteProperty(outside, key);
@@ -39,7 +46,7 @@ export async function leaveLoadingContext(): Promise<boolean> {
   return false;
 }
 
-const newResource = (): AsyncResource => new AsyncResource('orchd.task');
+const newResource = (): AsyncResource => new Context('orchd.task');
 
 /**
  * Calls `run` in a new async context that has no `AsyncLocalStorage` stores. Timers, connections and promises that `run` creates do not
