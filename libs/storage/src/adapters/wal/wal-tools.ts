@@ -4,7 +4,8 @@ import { InvalidArgumentError, systemClock } from '../../contract/index.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 import { errorCode, readFile, replaceFile } from './log/disk/file-system.js';
 import { FolderLock, lastSegmentIn, lockWritersOut, type LastSegment } from './log/disk/folder-lock.js';
-import { nodeFileSystem } from './log/disk/node-file-system.js';
+import { writeGitIgnore } from './log/disk/git-ignore.js';
+import { makeFolder, namesIn, nodeFileSystem } from './log/disk/node-file-system.js';
 import { copyLog } from './log/recovery/backup.js';
 import { LogDamagedError, unavailable } from './log/recovery/damage.js';
 import { findingsOf, verifyLog, type Finding, type LogVerdict } from './log/recovery/inspection.js';
@@ -84,7 +85,7 @@ export async function backup(dir: string, to: string, onProgress?: (done: number
   await assertHoldsLog(dir);
   await assertApart(dir, to);
   try {
-    await nodeFileSystem.makeFolder(to);
+    await makeFolder(path.resolve(to));
     await assertEmpty(to, []);
     const lock = await FolderLock.take(nodeFileSystem, to);
     try {
@@ -109,6 +110,8 @@ async function copyAndVerify(dir: string, to: string, lock: FolderLock, onProgre
     const bytes = await copyLog({ fs: nodeFileSystem, from: dir, to, lock, onProgress });
     const verdict = await verdictOf(to, await lock.announced());
     if (verdict.verdict === 'damaged') throw new LogDamagedError(dir, verdict.file, verdict.offset, verdict.reason);
+    // This comes last, so that a failed backup leaves no files.
+    await writeGitIgnore(to);
     return { segments: verdict.segments, records: verdict.records, bytes };
   } catch (error) {
     // The newest segment goes first and LOCK goes last, so that what remains is never usable.
@@ -126,11 +129,6 @@ async function copyFiles(dir: string, to: string, names: readonly string[]): Pro
 
 async function assertEmpty(to: string, except: readonly string[]): Promise<void> {
   if ((await namesIn(to)).some((name) => !except.includes(name))) throw new InvalidArgumentError('to', `${to} is not empty`);
-}
-
-/** The root of a new volume counts as empty. */
-async function namesIn(folder: string): Promise<string[]> {
-  return (await nodeFileSystem.list(folder)).filter((name) => name !== 'lost+found');
 }
 
 /** Resolves with a function that releases the lock. */

@@ -6,7 +6,10 @@ import { draftName } from '../segments/file-names.js';
  * failure is a rejection with the operating system's `code`, such as `ENOSPC`, `EIO` or `EEXIST`.
  */
 export interface FileSystem {
-  /** Creates the directory (mode 0700) and any missing parents, and syncs the name of each directory that it creates. */
+  /**
+   * Creates the directory (mode 0700) and any missing parents, and syncs the name of each directory that it creates. On a real disk, an empty
+   * directory also gets a `.gitignore`.
+   */
   makeFolder(path: string): Promise<void>;
   openFolder(path: string): Promise<OpenFolder>;
   /** Lists the file names, in no particular order. */

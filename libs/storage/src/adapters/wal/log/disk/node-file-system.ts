@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { realClock, sleep } from '../../../../contract/real-time.js';
 import { isLockEnforced, openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
+import { GIT_IGNORE_NAME, writeGitIgnore } from './git-ignore.js';
 
 const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
@@ -21,7 +22,12 @@ const close = promisify(fs.close);
 
 /** Wraps each node:fs callback in one promise. FileHandle creates several per call, and the log makes two calls per flush. */
 export const nodeFileSystem: FileSystem = {
-  makeFolder: (folder) => makeFolder(path.resolve(folder)),
+  async makeFolder(folder) {
+    await makeFolder(path.resolve(folder));
+    // If the directory is unusable, the caller's next step reports why.
+    const names = await namesIn(folder).catch(() => undefined);
+    if (names?.length === 0) await writeGitIgnore(folder);
+  },
 
   async openFolder(folder) {
     return new NodeFolder(await open(folder, O_RDONLY | fs.constants.O_DIRECTORY));
@@ -74,6 +80,11 @@ export const nodeFileSystem: FileSystem = {
     return bavail * bsize;
   },
 };
+
+/** Lists a directory without the entries that remain when it is otherwise empty: on a new volume, or after `rm DIR/*`. */
+export async function namesIn(folder: string): Promise<string[]> {
+  return (await fs.promises.readdir(folder)).filter((name) => name !== 'lost+found' && name !== GIT_IGNORE_NAME);
+}
 
 async function look(file: string): Promise<FileFacts> {
   const stats = await fs.promises.stat(file);
@@ -166,7 +177,7 @@ class NodeFile implements OpenFile {
 }
 
 /** Avoids the `recursive` option of mkdir, because Node 20 retries it forever under a directory such as /proc. */
-async function makeFolder(folder: string): Promise<void> {
+export async function makeFolder(folder: string): Promise<void> {
   const parentPath = path.dirname(folder);
   // Windows reports EPERM instead of EEXIST for the root of a drive.
   if (parentPath === folder) return;
