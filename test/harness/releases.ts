@@ -1,24 +1,40 @@
 // Earlier releases, which are built from the history of this repository.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type * as current from 'orchd';
 import type { createStorage } from 'orchd/storage';
 import type { Need } from './describe-with.js';
 
-const COMMITS = { '0.4.0': 'f4bfb7b', '0.5.0': 'fcfe8fe', '0.6.0': '413111a' };
+/** Every release, oldest first. The upgrade tests and the comparison with the last release follow this list. */
+const COMMITS = {
+  '0.1.0': '8cce19e',
+  '0.2.0': '426c20e',
+  '0.3.0': 'e3eb9f7',
+  '0.4.0': 'f4bfb7b',
+  '0.5.0': 'fcfe8fe',
+  '0.6.0': '413111a',
+  '0.7.0': '20dcc99',
+};
 const ROOT = join(import.meta.dirname, '../..');
 const ENTRY = `export * from './libs/queue/src/standalone/index.ts'; export { createStorage } from './libs/storage/src/storage.factory.ts';`;
-/** A commit never changes, so a bundle stays valid until this file does. */
-const RECIPE = createHash('sha256')
-  .update(readFileSync(import.meta.filename))
-  .digest('hex')
-  .slice(0, 8);
+const PATHS = {
+  '@orchd/*': ['./libs/*/src/index.ts'],
+  '@orchd/storage/*': ['./libs/storage/src/*', './libs/storage/src/adapters/*'],
+  '@orchd/queue/*': ['./libs/queue/src/*'],
+};
 
 export type Release = keyof typeof COMMITS;
 type Exports = typeof current & { createStorage: typeof createStorage };
+
+export const RELEASES = Object.keys(COMMITS) as Release[];
+export const LAST_RELEASE = RELEASES.at(-1)!;
+
+export function releasesFrom(first: Release): Release[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
 
 export function historyUpTo(release: Release): Need {
   return {
@@ -28,27 +44,50 @@ export function historyUpTo(release: Release): Need {
   };
 }
 
-/** Builds the release unless another test file has done so. */
-export async function importRelease(release: Release): Promise<Exports> {
-  const file = join(ROOT, 'node_modules/.cache/releases', `${release}-${RECIPE}.mjs`);
-  if (!existsSync(file)) bundle(COMMITS[release], file);
-  return (await import(file)) as Exports;
+export function readReleasedFile(release: Release, path: string): string {
+  return execFileSync('git', ['show', `${COMMITS[release]}:${path}`], { cwd: ROOT, encoding: 'utf8' });
+}
+
+/** Writes sources of a release into a directory, from which they can import today's dependencies. */
+export function extractRelease(release: Release, directory: string, paths = ['libs/storage/src']): void {
+  const archive = execFileSync('git', ['archive', COMMITS[release], ...paths], { cwd: ROOT, maxBuffer: 2 ** 26 });
+  execFileSync('tar', ['-x', '-C', directory], { input: archive });
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+}
+
+/** Builds a release from 0.4.0 on, unless another test file has done so. `entry` is the source of a module in the release's root. */
+export async function importRelease<Module = Exports>(release: Release, entry = ENTRY): Promise<NoInfer<Module>> {
+  // A commit never changes, so a bundle stays valid until this file does.
+  const recipe = createHash('sha256').update(entry + readFileSync(import.meta.filename, 'utf8'));
+  const file = join(ROOT, 'node_modules/.cache/releases', `${release}-${recipe.digest('hex').slice(0, 8)}.mjs`);
+  if (!existsSync(file)) await bundle(release, entry, file);
+  return (await import(file)) as Module;
 }
 
 /** Jest would resolve the imports between the old packages to the current ones, so they are bundled. */
-function bundle(commit: string, file: string): void {
+async function bundle(release: Release, entry: string, file: string): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
   try {
-    const archive = execFileSync('git', ['archive', commit, 'libs/storage/src', 'libs/queue/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    const paths = { '@orchd/storage': ['./libs/storage/src/index.ts'], '@orchd/storage/*': ['./libs/storage/src/*.ts'] };
-    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions: { paths, experimentalDecorators: true } }));
+    extractRelease(release, directory, ['libs/storage/src', 'libs/queue/src', 'libs/api/src', 'apps/orchd/src']);
+    await compileDecorators(join(directory, 'libs/api/src'));
+    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions: { paths: PATHS, experimentalDecorators: true } }));
     // Test files run in parallel, so none may see a partly written bundle.
     const draft = `${file}.${process.pid}`;
     const flags = ['--bundle', '--packages=external', '--platform=node', '--format=esm', `--outfile=${draft}`, '--log-level=error'];
-    execFileSync(join(ROOT, 'node_modules/.bin/esbuild'), flags, { cwd: directory, input: ENTRY });
+    execFileSync(join(ROOT, 'node_modules/.bin/esbuild'), [...flags, '--keep-names'], { cwd: directory, input: entry });
+    if (/ from "@orchd\//.test(readFileSync(draft, 'utf8'))) throw new Error(`${release} imports today's code; add its path to PATHS`);
     renameSync(draft, file);
   } finally {
     rmSync(directory, { recursive: true });
+  }
+}
+
+/** Nest injects by the metadata of decorators, which esbuild does not emit. */
+async function compileDecorators(directory: string): Promise<void> {
+  const { transformFileSync } = await import('@swc/core');
+  const transform = { legacyDecorator: true, decoratorMetadata: true };
+  const jsc = { target: 'es2022', parser: { syntax: 'typescript', decorators: true }, transform } as const;
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    if (name.endsWith('.ts')) writeFileSync(join(directory, name), transformFileSync(join(directory, name), { jsc }).code);
   }
 }

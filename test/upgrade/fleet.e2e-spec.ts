@@ -5,11 +5,11 @@ import type { CreateQueueOptions, Queue, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { byTier, describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { historyUpTo, importRelease, type Release } from '../harness/releases.js';
+import { historyUpTo, importRelease, LAST_RELEASE, releasesFrom, type Release } from '../harness/releases.js';
 
 jest.setTimeout(300_000);
 
-const RELEASES = byTier<Release[]>({ short: ['0.6.0'], full: ['0.6.0', '0.5.0'] });
+const RELEASES = byTier({ short: [LAST_RELEASE], full: releasesFrom('0.5.0') });
 /** The fleet has two processes, and each entry replaces the one that has been running longer. */
 const DEPLOYS = ['old', 'old', 'new', 'new', 'old', 'old'] as const;
 const ORDERS_PER_DEPLOY = 12;

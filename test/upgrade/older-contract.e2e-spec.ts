@@ -1,6 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { HandlerRegistry } from '../../libs/queue/src/handler/handler.registry.js';
@@ -8,17 +7,10 @@ import { QueueService } from '../../libs/queue/src/queue.service.js';
 import { SharedDirectoryAdapter } from '../../libs/storage/src/adapters/wal/sharing/shared-directory.adapter.js';
 import { upgradeAdapter } from '../../libs/storage/src/compat/older-adapters.js';
 import type { StorageAdapter } from '../../libs/storage/src/contract/index.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
+import { extractRelease, historyUpTo } from '../harness/releases.js';
 
-/** Version 0.3.0. Its sources come from the history of this repository. */
-const RELEASE = 'e3eb9f7';
-const ROOT = join(import.meta.dirname, '../..');
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
+const RELEASE = '0.3.0';
 const JOB = { queue: 'q', type: 't', payload: '1' };
 const RATED = { ...JOB, group: { key: 'acme', limit: 5, rate: { jobs: 2, perMs: 3_600_000 } } };
 const CLAIM = { queue: 'q', limit: 10, owner: 'spec', leaseMs: 600_000 };
@@ -52,7 +44,7 @@ async function expectAckBroadcast(storage: StorageAdapter): Promise<void> {
   expect(await received).toBe('acked');
 }
 
-describeWith([HISTORY], 'the contract of version 0.3.0', () => {
+describeWith([historyUpTo(RELEASE)], 'the contract of version 0.3.0', () => {
   const adapters: StorageAdapter[] = [];
   let directory: string;
   let ReleasedMemory: Adapter;
@@ -60,9 +52,7 @@ describeWith([HISTORY], 'the contract of version 0.3.0', () => {
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+    extractRelease(RELEASE, directory);
     const load = (file: string) => import(join(directory, 'libs/storage/src/adapters', file)) as Promise<Record<string, Adapter>>;
     ReleasedMemory = (await load('memory/index.ts')).MemoryStorageAdapter!;
     ReleasedDirectory = (await load('wal/sharing/shared-directory.adapter.ts')).SharedDirectoryAdapter!;

@@ -1,23 +1,16 @@
 import { afterAll, afterEach, beforeAll, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import type { Lease, NewJob, StorageAdapter } from '../../libs/storage/src/contract/index.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
+import { extractRelease, historyUpTo } from '../harness/releases.js';
 
-/** Version 0.3.0. Its sources come from the history of this repository. */
-const RELEASE = 'e3eb9f7';
+const RELEASE = '0.3.0';
 const ROOT = join(import.meta.dirname, '../..');
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
 const CLAIM = { queue: 'default', limit: 10, owner: 'spec', leaseMs: 600_000 };
 const DEBOUNCED = { key: 'orchd:debounce:job/doc', limit: 1 };
 const LARGE = 'x'.repeat(70_000);
@@ -54,15 +47,13 @@ async function expectParentFirst(storage: StorageAdapter): Promise<void> {
   expect(await storage.counts()).toMatchObject({ done: 4, dead: 1, ready: 0, delayed: 0 });
 }
 
-describeWith([HISTORY], 'version 0.3.0', () => {
+describeWith([historyUpTo(RELEASE)], 'version 0.3.0', () => {
   const adapters: StorageAdapter[] = [];
   let directory: string;
 
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+    extractRelease(RELEASE, directory);
   });
 
   afterEach(() => Promise.all(adapters.splice(0).map((adapter) => adapter.close())));

@@ -1,6 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { StorageAdapter } from '@orchd/storage';
@@ -9,12 +8,11 @@ import { Namespace, newJob, take } from '../../libs/storage/src/adapters/redis/a
 import type { RedisStorageOptions } from '../../libs/storage/src/adapters/redis/index.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
+import { extractRelease, historyUpTo, type Release } from '../harness/releases.js';
 
 /** The last releases that know only format 4, and only formats 4 and 5. Their sources come from the history of this repository. */
-const RELEASES = { '0.2.0': '426c20e', '0.3.0': 'e3eb9f7' };
 const GROUP = { key: 'acme', limit: 1 };
 const CLAIM = { queue: 'default', limit: 10, owner: 'test', leaseMs: LEASE_MS, types: ['fault'] };
 
@@ -29,23 +27,13 @@ let old: StorageAdapter;
 let current: StorageAdapter;
 
 /** Each test gets an adapter of the release and one of this version, which share a new namespace. */
-function describeRelease(version: keyof typeof RELEASES, defineTests: () => void): void {
-  const commit = RELEASES[version];
-  const history: Need = {
-    name: `the history up to ${commit}`,
-    met: spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-    optional: true, // A shallow clone lacks the commit.
-  };
-
-  describeWith([REDIS, history], `version ${version} on the same Redis`, () => {
+function describeRelease(version: Release, defineTests: () => void): void {
+  describeWith([REDIS, historyUpTo(version)], `version ${version} on the same Redis`, () => {
     let directory: string;
 
     beforeAll(async () => {
-      const root = join(import.meta.dirname, '../..');
       directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-      const archive = execFileSync('git', ['archive', commit, 'libs/storage/src'], { cwd: root, maxBuffer: 2 ** 26 });
-      execFileSync('tar', ['-x', '-C', directory], { input: archive });
-      symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+      extractRelease(version, directory);
       const released = (await import(join(directory, 'libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
       Released = released.RedisStorageAdapter;
       server = await RedisServer.start();

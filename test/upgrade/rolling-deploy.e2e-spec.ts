@@ -1,6 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { JobRecord, StorageAdapter } from '@orchd/storage';
@@ -8,28 +7,19 @@ import { add, all, eventually, FAILED, take } from '../../libs/storage/src/adapt
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { RedisStorageAdapter } from '../../libs/storage/src/adapters/redis/redis.adapter.js';
 import { WalStorageAdapter } from '../../libs/storage/src/adapters/wal/index.js';
-import type { Need } from '../harness/describe-with.js';
-import { describeWith, seeded } from '../harness/index.js';
+import { byTier, describeWith, seeded } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
-
-/** Versions 0.1.0, 0.3.0 and 0.4.0, whose sources are taken from the history of this repository. */
-const FIRST_RELEASE = '8cce19e';
-const RELEASES = [FIRST_RELEASE, 'e3eb9f7', 'f4bfb7b'];
-const HISTORY: Need = {
-  name: `the history up to ${FIRST_RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${FIRST_RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-  optional: true, // A shallow clone may not contain the commit.
-};
+import { extractRelease, historyUpTo, LAST_RELEASE, RELEASES, type Release } from '../harness/releases.js';
 
 const JOBS = 400;
 
 type AdapterClass = new (options: { url: string; prefix: string }) => StorageAdapter;
 
-for (const commit of RELEASES) {
-  describeWith([REDIS, HISTORY], `${commit} and this version, sharing one Redis or one WAL,`, () => describeRelease(commit));
+for (const version of byTier<Release[]>({ short: ['0.1.0', '0.3.0', '0.4.0', LAST_RELEASE], full: RELEASES })) {
+  describeWith([REDIS, historyUpTo(version)], `${version} and this version, sharing one Redis or one WAL,`, () => describeRelease(version));
 }
 
-function describeRelease(commit: string): void {
+function describeRelease(version: Release): void {
   let folder: string;
   let server: RedisServer;
   let Released: AdapterClass;
@@ -38,14 +28,9 @@ function describeRelease(commit: string): void {
   const adapters: StorageAdapter[] = [];
 
   beforeAll(async () => {
-    const root = join(import.meta.dirname, '../..');
     folder = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const sources = ['libs/storage/src'];
-    const archive = execFileSync('git', ['archive', commit, ...sources], { cwd: root, maxBuffer: 2 ** 26 });
-    mkdirSync(join(folder, 'src'));
-    execFileSync('tar', ['-x', '-C', join(folder, 'src')], { input: archive });
-    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
-    const released = (await import(join(folder, 'src/libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
+    extractRelease(version, folder);
+    const released = (await import(join(folder, 'libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
     Released = released.RedisStorageAdapter;
     server = await RedisServer.start();
   });
@@ -128,7 +113,7 @@ function describeRelease(commit: string): void {
   });
 
   it('allow a WAL to be rolled back to the old version, until it has a schedule that the old version cannot read', async () => {
-    const released = (await import(join(folder, 'src/libs/storage/src/adapters/wal/index.ts'))) as {
+    const released = (await import(join(folder, 'libs/storage/src/adapters/wal/index.ts'))) as {
       WalStorageAdapter: typeof WalStorageAdapter;
     };
     const options = { dir: join(folder, 'data') };
@@ -145,7 +130,7 @@ function describeRelease(commit: string): void {
     await successor.open();
     await successor.changeSchedule({ name: 'nightly', expected: null, next: { text: 'text', dueAt: 1 } });
     await successor.close();
-    if (commit !== FIRST_RELEASE) expect(await release.open().then(() => release.schedules())).toHaveLength(1);
+    if (version !== '0.1.0') expect(await release.open().then(() => release.schedules())).toHaveLength(1);
     else await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
   });
 

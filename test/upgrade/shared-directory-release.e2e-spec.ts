@@ -1,34 +1,24 @@
 import { expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { WalStorageAdapter } from '../../libs/storage/src/adapters/wal/index.js';
 import { nodeFileSystem } from '../../libs/storage/src/adapters/wal/log/disk/node-file-system.js';
 import { SharedDirectoryAdapter } from '../../libs/storage/src/adapters/wal/sharing/shared-directory.adapter.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
+import { extractRelease, historyUpTo } from '../harness/releases.js';
 
-/** Version 0.2.0. Its sources come from the history of this repository. */
-const RELEASE = '426c20e';
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
+const RELEASE = '0.2.0';
 const JOB = { queue: 'q', type: 't', payload: '1' };
 const CLAIM = { queue: 'q', limit: 1, owner: 'spec', leaseMs: 60_000 };
 const orchd = new ServiceFixture();
 
 async function releasedAdapter(): Promise<typeof WalStorageAdapter> {
-  const [root, directory] = [join(import.meta.dirname, '../..'), orchd.folder()];
-  const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: root, maxBuffer: 2 ** 26 });
-  execFileSync('tar', ['-x', '-C', directory], { input: archive });
-  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+  const directory = orchd.folder();
+  extractRelease(RELEASE, directory);
   const path = join(directory, 'libs/storage/src/adapters/wal/index.ts');
   return ((await import(path)) as { WalStorageAdapter: typeof WalStorageAdapter }).WalStorageAdapter;
 }
 
-describeWith([HISTORY], 'version 0.2.0 that wins the lock of a shared directory', () => {
+describeWith([historyUpTo(RELEASE)], 'version 0.2.0 that wins the lock of a shared directory', () => {
   it("requeues a client's job, and the client continues with a lost lease once that version has stopped", async () => {
     const options = { dir: orchd.folder(), segmentBytes: 65_536 };
     let mayLock = false;

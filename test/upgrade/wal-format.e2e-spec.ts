@@ -1,35 +1,25 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { WalStorageAdapter } from '../../libs/storage/src/adapters/wal/index.js';
 import type { NewJob, StorageAdapter } from '../../libs/storage/src/contract/index.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
+import { extractRelease, historyUpTo } from '../harness/releases.js';
 
-/** Version 0.2.0. Its sources come from the history of this repository. */
-const RELEASE = '426c20e';
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
+const RELEASE = '0.2.0';
 const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000 };
 const NEXT = { text: 'daily', dueAt: 1000 };
 
 const job = (id: string, more: Partial<NewJob> = {}): NewJob => ({ id, queue: 'default', type: 'job', payload: '{}', ...more });
 
-describeWith([HISTORY], 'version 0.2.0 on a log of this version', () => {
+describeWith([historyUpTo(RELEASE)], 'version 0.2.0 on a log of this version', () => {
   let directory: string;
   let Released: typeof WalStorageAdapter;
 
   beforeAll(async () => {
-    const root = join(import.meta.dirname, '../..');
     directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: root, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+    extractRelease(RELEASE, directory);
     const released = (await import(join(directory, 'libs/storage/src/adapters/wal/index.ts'))) as { WalStorageAdapter: typeof Released };
     Released = released.WalStorageAdapter;
   });

@@ -27,7 +27,15 @@ function step(ctx, report, id, options) {
   return ctx.step(id, work, options);
 }
 
-async function handle({ payload: { body, hasAttempts, undo }, queue }, ctx, report) {
+async function handle({ payload, queue }, ctx, report) {
+  const { body, hasAttempts, undo, name = 'main', childQueue = `${queue}-children` } = payload;
+  const child = (id, row, mode) => ({
+    type: 'child',
+    queue: childQueue,
+    payload: { name: `${name}/${id}/${row}`, row, mode },
+    maxAttempts: 1,
+    delayMs: mode === 'slow' ? 1e9 : 0,
+  });
   const { isOldCode, passed } = await report('entered');
   let isInterrupted = false;
   let hasExited = false;
@@ -53,12 +61,21 @@ async function handle({ payload: { body, hasAttempts, undo }, queue }, ctx, repo
       return answer;
     },
     async children({ id, mode, read }) {
-      const request = { type: 'child', queue: `${queue}-children`, payload: mode, maxAttempts: 1, delayMs: mode === 'slow' ? 1e9 : 0 };
-      const children = ctx.children(id, [request, request], ['slow', 'busy'].includes(mode) ? { timeoutMs: WAIT_MS } : {});
+      const requests = [child(id, 0, mode), child(id, 1, mode)];
+      const children = ctx.children(id, requests, ['slow', 'busy'].includes(mode) ? { timeoutMs: WAIT_MS } : {});
       if (read === 'results') return children.results();
       const states = [];
       for await (const { state } of await children) states.push(state);
       return states;
+    },
+    async fanOut({ id, rows }) {
+      async function* source() {
+        for (let row = 0; row < rows + 2; row++) {
+          if (row === rows && !(await report('source', id))) throw new Error(`${id} failed`);
+          yield child(id, row, 'ok');
+        }
+      }
+      return (await ctx.children(id, source()).results()).length;
     },
     async try({ blocks: [tried, caught], exit }) {
       try {

@@ -9,6 +9,8 @@ export type Statement = { readonly id: string } & (
   | { readonly kind: 'signal'; readonly mode: 'early' | 'late' | 'never' }
   /** The handler stops waiting for `slow` children before they start, and for `busy` children while they run. */
   | { readonly kind: 'children'; readonly mode: 'ok' | 'broken' | 'slow' | 'busy'; readonly read: 'results' | 'states' }
+  /** The source of a fan-out fails after `rows` requests until the operator has repaired it, and then yields two more. */
+  | { readonly kind: 'fanOut'; readonly rows: number }
   /** `io` awaits something outside of a step, and `once` is a sleep that later deliveries skip. */
   | { readonly kind: 'sleep' | 'io' | 'once' }
   /** A read outside of a step fails the first time, the second time or always. `check` throws without awaiting anything. */
@@ -31,7 +33,7 @@ export interface Program {
   readonly undo?: 'cancelOnFailure' | 'catch';
 }
 
-export function generate(random: SeededRandom, undo?: Program['undo']): Program {
+export function generate(random: SeededRandom, undo?: Program['undo'], { fanOuts = false } = {}): Program {
   let ids = 0;
   const id = (): string => `n${++ids}`;
   const several = <T>(low: number, high: number, make: () => T): T[] => Array.from({ length: random.between(low, high) }, make);
@@ -48,6 +50,8 @@ export function generate(random: SeededRandom, undo?: Program['undo']): Program 
   function statement(depth: number, isConcurrent: boolean): Statement {
     const block = (concurrent: boolean): Block => several(1, 2, () => statement(depth + 1, concurrent));
     if (undo && random.next() < 0.35) return outsideOfSteps();
+    // Children are enqueued 1,000 at a time, so only a long source leaves some of them behind when it fails.
+    if (fanOuts && random.next() < 0.1) return { id: id(), kind: 'fanOut', rows: random.next() < 0.03 ? 1001 : random.between(0, 3) };
     const roll = random.between(depth < 3 && ids < 12 ? 0 : 7, 19);
     if (roll < 3) {
       const exit = random.pick(['continue', 'continue', 'rethrow', ...(isConcurrent ? [] : (['return', 'throw'] as const))] as const);
@@ -84,6 +88,7 @@ export function* smaller(block: Block): Generator<Block> {
   for (const [i, statement] of block.entries()) {
     yield block.toSpliced(i, 1);
     if (statement.kind === 'step' && statement.mode !== 'ok') yield block.with(i, { ...statement, mode: 'ok' });
+    if (statement.kind === 'fanOut' && statement.rows > 0) yield block.with(i, { ...statement, rows: 0 });
     if (!('blocks' in statement)) continue;
     const { blocks } = statement;
     for (const [j, inner] of blocks.entries()) {

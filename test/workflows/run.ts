@@ -78,7 +78,7 @@ export class Run {
     if (!this.site.storage) await this.#storage.open();
     const channel = this.site.inThread ? this.#serveThreads() : undefined;
     const registry = new HandlerRegistry();
-    registry.register('child', ({ payload }) => this.#runChild(payload));
+    registry.register('child', ({ payload }) => this.#runChild(payload as { mode: string }));
     const children = new WorkerPool(this.#storage, registry, { queues: { [`${id}-children`]: 4 }, clock: this.#clock, schedules: false });
     try {
       await this.#queue.enqueue({ id, queue: id, type: 'main', payload: this.program, maxAttempts: 4, backoff: { baseMs: 1, capMs: 1 } });
@@ -97,7 +97,7 @@ export class Run {
     return this;
   }
 
-  async #runChild(mode: unknown): Promise<number> {
+  async #runChild({ mode }: { mode: string }): Promise<number> {
     if (mode === 'broken' && !this.#areChildrenRepaired) throw new Error('down');
     if (mode === 'busy') await new Promise<void>((resolve) => this.#clock.setTimer(BUSY_MS, resolve));
     if (this.program.undo) this.events.push({ epoch: 0, kind: 'child succeeded' });

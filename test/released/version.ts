@@ -1,0 +1,31 @@
+// What the comparison needs from a release, or from today's code.
+import { readFileSync } from 'node:fs';
+import { RemoteWorkers } from 'orchd';
+import { createTestQueue } from 'orchd/testing';
+import { parse } from 'yaml';
+import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';
+import { importRelease, readReleasedFile, type Release } from '../harness/releases.js';
+
+const ALERTS = 'deploy/alerts.yaml';
+const CODE = { createTestQueue, RemoteWorkers, serveApi };
+/** `createHandler` would load today's built service, so this exports the two parts that it combines. */
+const ENTRY = `
+  export { createTestQueue } from './libs/queue/src/testing/create-test-queue.ts';
+  export { RemoteWorkers } from './libs/queue/src/standalone/index.ts';
+  export { serveApi } from './apps/orchd/src/http/embedded-api.ts';`;
+
+export type Version = typeof CODE & { readonly alerts: readonly { readonly alert?: string; readonly expr: string }[] };
+
+/** Without a release, this returns today's code. */
+export async function loadVersion(release?: Release): Promise<Version> {
+  const code = release ? await importRelease<typeof CODE>(release, ENTRY) : CODE;
+  const rules = release ? readReleasedFile(release, ALERTS) : readFileSync(new URL(`../../${ALERTS}`, import.meta.url), 'utf8');
+  const { groups } = parse(rules) as { groups: { rules: Version['alerts'] }[] };
+  return { ...code, alerts: groups.flatMap((group) => group.rules) };
+}
+
+/** Returns the metrics that the released alerts read in either version, because a new one after `unless` can silence an alert. */
+export function alertedMetrics(before: Version, after: Version): Set<string> {
+  const kept = after.alerts.filter(({ alert }) => before.alerts.some((released) => released.alert === alert));
+  return new Set([...before.alerts, ...kept].flatMap(({ expr }) => expr.match(/\borchd_\w+/g) ?? []));
+}
