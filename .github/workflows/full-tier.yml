@@ -7,10 +7,14 @@ on:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 26]
     runs-on: ubuntu-latest
     # The tests install Debian packages, mount small disks and create namespaces, so they run as root in a privileged container.
     container:
-      image: node:20-bookworm
+      image: node:${{ matrix.node }}-bookworm
       options: --privileged --init --shm-size=2g
     permissions: { contents: read }
     steps:

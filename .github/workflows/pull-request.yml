@@ -1,4 +1,5 @@
-# Runs the README's commands on each operating system, and the PostgreSQL specs on the oldest and the newest supported server.
+# Runs the README's commands on each operating system, the PostgreSQL specs on the oldest and the newest supported server,
+# and the Redis specs on the newest Redis and Valkey.
 name: pull request
 on: [pull_request, workflow_dispatch]
 permissions: { contents: read }
@@ -19,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        node: [20, 24]
+        node: [20, 24, 26]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
@@ -63,3 +64,21 @@ jobs:
         with: { node-version: 20 }
       - run: npm ci
       - run: npm run test:unit -- --testPathPatterns adapters/postgres
+
+  redis:
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ['redis:8', 'valkey/valkey:9.1']
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: ${{ matrix.image }}
+      options: --init
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git openssl
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with: { node-version: 24 }
+      - run: npm ci
+      - run: npm run test:unit -- --testPathPatterns adapters/redis
