@@ -75,12 +75,12 @@ export class Comparison {
   }
 }
 
-/** Describes the first difference in a state, or otherwise the first of all, without the name of its job and the labels of its series. */
+/** Describes what differs first, without the job's name and the labels of a series, and the first state that differs. */
 function kindOf(found: readonly Difference[]): string {
-  const state = found.find(({ path }) => path.at(-1) === 'state');
-  if (state) return `${String(state.after)} instead of ${String(state.before)}`;
   const { path } = found[0]!;
-  return (path[0] === 'jobs' ? path.toSpliced(1, 1) : path).join('.').replace(/\{.*/, '');
+  const first = (path[0] === 'jobs' ? path.toSpliced(1, 1) : path).join('.').replace(/\{.*/, '');
+  const state = found.find((difference) => difference.path.at(-1) === 'state');
+  return state ? `${first}, ${String(state.after)} instead of ${String(state.before)}` : first;
 }
 
 /** An object may gain fields, but a map must keep its keys. */
