@@ -54,6 +54,12 @@ describe('Git', () => {
     expect(visibleToGit()).toEqual([]);
   });
 
+  it('sees only the placeholder in a directory that the project has prepared', async () => {
+    plant(dir, '.gitkeep');
+    await storeJob();
+    expect(visibleToGit()).toEqual(['data/.gitkeep']);
+  });
+
   it('sees neither a backup nor a salvaged log', async () => {
     await storeJob();
     await backup(dir, join(root, 'copy'));

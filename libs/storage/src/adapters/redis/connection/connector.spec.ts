@@ -4,6 +4,7 @@
  * @jest-environment node
  */
 import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { eventually } from '../adapter.fixture.js';
 import { script } from '../lua/script.js';
@@ -76,6 +77,13 @@ describeRedis('a connection to Redis', () => {
     const failure = connect(urlOf(kind).replace('rediss', 'redis'), { sentinelTLS: { rejectUnauthorized: false } });
     await expect(failure).rejects.toThrow(`If the server requires TLS, use a ${new URL(url).protocol}// URL.`);
     expect(await (await open(url)).call('ping')).toBe('PONG');
+  });
+
+  it('reports the remedy if the server hangs up during the TLS handshake', async () => {
+    const plain = createServer((socket) => socket.once('data', () => socket.end())).listen(0, '127.0.0.1');
+    await once(plain, 'listening');
+    const failure = connect(`rediss://127.0.0.1:${(plain.address() as AddressInfo).port}`).finally(() => plain.close());
+    await expect(failure).rejects.toThrow('check that the port in the URL uses TLS');
   });
 
   it('reports the setting for Sentinels that require TLS', async () => {

@@ -43,7 +43,7 @@ const TLS_REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
     /certificate required|alert (unknown ca|bad certificate)/i,
     'set ORCHD_REDIS_CERT_FILE and ORCHD_REDIS_KEY_FILE to a client certificate that Redis trusts',
   ],
-  [/wrong version number|packet length too long/i, 'check that the port in the URL uses TLS'],
+  [/wrong version number|packet length too long|before secure TLS connection/i, 'check that the port in the URL uses TLS'],
 ];
 
 /** A TLS port reacts to plain text by closing the connection, possibly after an alert that is not a valid reply. */

@@ -6,6 +6,8 @@ import { isLockEnforced, openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
 import { GIT_IGNORE_NAME, writeGitIgnore } from './git-ignore.js';
 
+/** A directory with only these files was prepared for orchd. Any other could be the root of a project, whose `.gitignore` is not ours. */
+const PLACEHOLDERS = ['.gitkeep', '.keep', '.DS_Store'];
 const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
 const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = fs.constants;
@@ -26,7 +28,7 @@ export const nodeFileSystem: FileSystem = {
     await makeFolder(path.resolve(folder));
     // If the directory is unusable, the caller's next step reports why.
     const names = await namesIn(folder).catch(() => undefined);
-    if (names?.length === 0) await writeGitIgnore(folder);
+    if (names?.every((name) => PLACEHOLDERS.includes(name))) await writeGitIgnore(folder);
   },
 
   async openFolder(folder) {
