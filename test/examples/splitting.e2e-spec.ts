@@ -233,6 +233,10 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
     return keys;
   }
 
+  async function finishMove(prefix: string, from: RedisServer, to: RedisServer): Promise<void> {
+    await runCommand('MIGRATE', { SLOT: String(await slotOf(prefix)), SOURCE: address(from), TARGET: address(to) });
+  }
+
   async function expectMoved(prefix: string, from: RedisServer, to: RedisServer): Promise<void> {
     expect(await keysOf(from, prefix)).toEqual([]);
     expect((await keysOf(to, prefix)).filter((key) => key.includes(':j:')).length).toBeGreaterThan(10);
@@ -280,7 +284,6 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
   it('holds the calls of a half-moved prefix, serves the others, and loses nothing once the move is finished', async () => {
     const [from, to] = [servers[0]!, await addNode()];
     const { 'tenants-2': moving, 'tenants-3': staying } = TENANT_OF;
-    const slot = await slotOf('tenants-2');
     const load = await Load.start(onRedis(url), [moving, staying]);
     await load.progress(moving, staying);
 
@@ -299,21 +302,20 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
     expect(halves.map(({ length }) => length > 10)).toEqual([true, true]);
     expect(halves.flat().toSorted()).toEqual(keys);
 
-    await migrate(from, to, await keysOf(from, 'tenants-2'));
-    for (const server of [to, from]) await server.do('cluster', 'setslot', slot, 'node', await idOf(to));
+    await finishMove('tenants-2', from, to);
     await load.progress(moving, staying);
     await expectMoved('tenants-2', from, to);
     await load.verify();
   });
 
-  it('runs every job after an interrupted move was fixed while no process used the prefix', async () => {
+  it('runs every job after an interrupted move was finished while no process used the prefix', async () => {
     await untilNodesAgree();
     const { mail, billing } = await openDomains(url);
     const payloads = Array.from({ length: 200 }, (_, i) => i);
     await billing.enqueueMany(payloads.map((payload) => ({ type: 'invoice', payload })));
     await Promise.all([mail.close(), billing.close()]);
     await moveHalf('billing', servers[2]!, servers[1]!);
-    await runCommand('fix');
+    await finishMove('billing', servers[2]!, servers[1]!);
     await untilNodesAgree();
 
     const ran: number[] = [];
