@@ -1,6 +1,6 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -37,11 +37,13 @@ export interface Launch {
 }
 
 /** Copies Node and the package to a directory that every user can read, because both may be installed under /root. */
-function readableCopy(): string {
+function readableCopy(uid: number): string {
   const folder = mkdtempSync(join(tmpdir(), 'orchd-copy-'));
   chmodSync(folder, 0o755);
   for (const part of ['dist', 'docs/openapi.json', 'package.json']) cpSync(join(WORKSPACE, part), join(folder, part), { recursive: true });
-  cpSync(process.execPath, join(folder, 'node'));
+  // A Node that is linked against libraries next to it cannot run as a copy.
+  const isUsable = spawnSync(process.execPath, ['--version'], { uid }).status === 0;
+  (isUsable ? symlinkSync : cpSync)(process.execPath, join(folder, 'node'));
   return folder;
 }
 
@@ -57,7 +59,7 @@ export class ServiceProcess {
   readonly exited: Promise<Exit>;
 
   constructor({ flags, env = {}, nodeFlags = [], cwd, uid, wrapper = [], command: given }: Launch) {
-    const copy = uid === undefined ? null : readableCopy();
+    const copy = uid === undefined ? null : readableCopy(uid);
     const command = given ?? [copy ? join(copy, 'node') : process.execPath, ...nodeFlags, join(copy ?? WORKSPACE, MAIN)];
     const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name)));
     const [file, ...args] = [...wrapper, ...command, ...flags] as [string, ...string[]];
