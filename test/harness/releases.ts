@@ -75,7 +75,7 @@ async function bundle(release: Release, entry: string, file: string): Promise<vo
     const draft = `${file}.${process.pid}`;
     const flags = ['--bundle', '--packages=external', '--platform=node', '--format=esm', `--outfile=${draft}`, '--log-level=error'];
     execFileSync(join(ROOT, 'node_modules/.bin/esbuild'), [...flags, '--keep-names'], { cwd: directory, input: entry });
-    if (/ from "@orchd\//.test(readFileSync(draft, 'utf8'))) throw new Error(`${release} imports today's code; add its path to PATHS`);
+    if (readFileSync(draft, 'utf8').includes(' from "@orchd/')) throw new Error(`${release} imports today's code; add its path to PATHS`);
     renameSync(draft, file);
   } finally {
     rmSync(directory, { recursive: true });

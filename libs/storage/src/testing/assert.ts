@@ -17,14 +17,19 @@ interface Assert {
 const assert: Assert = {
   AssertionError: strict.AssertionError,
   ok: strict.ok,
-  equal: strict.equal,
+  equal: (actual, expected, message) => strict.equal(actual, expected, ...optional(message)),
   notEqual: strict.notEqual,
   match: strict.match,
   fail: strict.fail,
-  deepEqual: (actual, expected, message) => strict.deepEqual(plain(actual), plain(expected), message),
+  deepEqual: (actual, expected, message) => strict.deepEqual(plain(actual), plain(expected), ...optional(message)),
 };
 
 export default assert;
+
+/** If an assertion fails and its message is an explicit `undefined`, Node 26 throws a TypeError instead of showing the difference. */
+function optional(message: string | undefined): [message?: string] {
+  return message === undefined ? [] : [message];
+}
 
 function plain(value: unknown): unknown {
   if (Array.isArray(value)) return Array.from(value, plain);
