@@ -17,7 +17,7 @@ interface Assert {
 const assert: Assert = {
   AssertionError: strict.AssertionError,
   ok: strict.ok,
-  equal: (actual, expected, message) => strict.equal(actual, expected, ...optional(message)),
+  equal: strict.equal,
   notEqual: strict.notEqual,
   match: strict.match,
   fail: strict.fail,
