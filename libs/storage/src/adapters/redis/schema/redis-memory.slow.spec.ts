@@ -5,7 +5,8 @@ import { describeRedis } from '../redis-server.fixture.js';
 const LARGE = 'x'.repeat(10_000);
 
 describeRedis('a full Redis', () => {
-  const redis = useRedis('test', '--maxmemory', '3mb', '--maxmemory-policy', 'noeviction');
+  // Redis 8 counts the memory of Lua, and needs about 3 MB without any job.
+  const redis = useRedis('test', '--maxmemory', '6mb', '--maxmemory-policy', 'noeviction');
 
   /** Enqueues until a job is rejected, and resolves with the accepted ids. */
   async function fill(adapter: Parameters<typeof add>[0]): Promise<string[]> {
@@ -41,7 +42,7 @@ describeRedis('a full Redis', () => {
     expect((await drain(adapter)).sort()).toEqual([...ids].sort());
     expect((await all(adapter)).length).toBe(ids.length + early.length);
     while ((await adapter.prune({ keepFinished: 1, keepFinishedMs: 0, keepDeadMs: 0 })) > 0);
-    await redis.server.do('config', 'set', 'maxmemory', '3mb');
+    await redis.server.do('config', 'set', 'maxmemory', '6mb');
     await eventually(async () => expect(await adapter.checkHealth()).toMatchObject({ state: 'open', writable: true }));
     await adapter.redrive(nacked!.id);
     await add(adapter, { payload: LARGE });
