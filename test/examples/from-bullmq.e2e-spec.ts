@@ -12,7 +12,7 @@ import { moveFromBullMQ } from '../../examples/switching/src/from-bullmq.js';
 import { useRedis } from '../../libs/storage/src/adapters/redis/adapter.fixture.js';
 import { describeRedis } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { eventually } from '../harness/index.js';
-import { Guide } from './guide.js';
+import { Guide } from '../harness/guide.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -30,7 +30,7 @@ interface PageModule {
   readonly MailModule: nest.Type;
 }
 
-const guide = new Guide('from-bullmq.md');
+const guide = new Guide('getting-started/from-bullmq.md');
 const IMPORTS: Record<string, unknown> = { orchd, 'orchd/queue': orchdNest, '@nestjs/common': nest, 'node:crypto': crypto };
 
 const { queueDefaults, workerDefaults, toPriority, toId, addOnce } = await guide.block<PageHelpers>(1, IMPORTS);
@@ -123,7 +123,9 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
       seen.push([await queue.getCompletedCount(), await queue.getFailedCount()]);
     },
     async orchd() {
-      const { MailModule, sendMail, sendDigest } = await guide.block<PageModule>(0, IMPORTS, (line) => seen.push(line));
+      const { MailModule, sendMail, sendDigest } = await guide.block<PageModule>(0, IMPORTS, {
+        console: { log: (line: string) => seen.push(line) },
+      });
       const imports = [
         StorageModule.forRoot({ storage: 'redis', redisUrl: redis.server.url }),
         orchdNest.QueueModule.forRoot(queueDefaults),

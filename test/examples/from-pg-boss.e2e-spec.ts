@@ -3,10 +3,10 @@ import * as orchd from 'orchd';
 import { PgBoss } from 'pg-boss';
 import { moveFromPgBoss } from '../../examples/switching/src/from-pg-boss.js';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { Guide } from './guide.js';
+import { Guide } from '../harness/guide.js';
 
 const DAY_MS = 86_400_000;
-const guide = new Guide('from-pg-boss.md');
+const guide = new Guide('getting-started/from-pg-boss.md');
 const data = { to: 'ada@example.org' };
 const ignore = (): void => undefined;
 
