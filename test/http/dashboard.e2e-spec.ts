@@ -186,6 +186,25 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('tr', { hasText: /Delete the job.*simulated.*note:<img src=x>/s }).waitFor();
   });
 
+  it('deletes the jobs that it has counted, and not one that finishes while it asks', async () => {
+    const service = await orchd.start();
+    const job = (id: string) => ({ id, type: 'simulated', payload: { work_ms: 1 }, delay_ms: 3_600_000 });
+    await service.post('/jobs/batch', { jobs: Array.from({ length: 60 }, (_, i) => job(`old-${i}`)) });
+    await service.post('/bulk/cancel?all=true');
+    await service.post('/jobs', job('late'));
+    const { page } = await open(`${service.url}/dashboard#/jobs?state=cancelled`);
+    await page.locator('text=50 jobs on this page').waitFor();
+    await page.check('thead input');
+    await page.click('text=/Select all.* jobs/');
+    await page.click('text=Delete…');
+    const confirm = page.locator('dialog button >> text="Delete 60 jobs"');
+    await confirm.waitFor();
+    await service.post('/jobs/late/cancel');
+    await confirm.click();
+    await page.locator('text=Deleted 60 jobs').waitFor();
+    expect((await service.call('GET', '/jobs')).body).toMatchObject({ jobs: [{ id: 'late' }] });
+  });
+
   it('keeps searching, and says so, when the first jobs do not match', async () => {
     const service = await orchd.start({ storage: 'memory' });
     const waiting = { work_ms: 0, delay_ms: 3_600_000 };

@@ -1,5 +1,5 @@
 import type { BulkQueryDto, BulkStepDto, JobDto, SkippedJobsDto } from '@orchd/api';
-import { isCleaningUp } from '@orchd/api/display';
+import { asCounted, isCleaningUp } from '@orchd/api/display';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';
@@ -129,7 +129,7 @@ async function applyToAll(
     }
     if (flags.resume) await service.post(`${pathOf('queues', selection.queue!)}/resume`);
     if (plan.count === 0) return;
-    for await (const { ids = [] } of bulkSteps(service, 'POST', name, { ...query, as_of: plan.as_of })) {
+    for await (const { ids = [] } of bulkSteps(service, 'POST', name, { ...asCounted(name, query.state, plan.as_of), ...query })) {
       for (const id of ids) changed.push(id);
       bar.update(changed.length / plan.count, `${action.pastTense} ${count(changed.length)} of ${counted(plan.count, 'job')}`);
     }

@@ -1,5 +1,5 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
-import { isCleaningUp, maskText, noticeText } from '@orchd/api/display';
+import { asCounted, isCleaningUp, maskText, noticeText } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
@@ -77,7 +77,8 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
   const { total, skipped, asOf } = await countMatches(verb, query, counting);
   if (counting.signal.aborted) return false;
   toast(null);
-  return confirmAndAct({ verb, total, skipped, filter, paused }, (limits) => actOnMatches(verb, { ...query, as_of: asOf }, limits));
+  const confirmed = { ...asCounted(verb, query.state, asOf), ...query };
+  return confirmAndAct({ verb, total, skipped, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
 }
 
 export async function actOnSelected(verb: Verb, selected: readonly string[], address: Address, paused?: string): Promise<boolean> {
