@@ -144,6 +144,20 @@ describe('orchd --until-empty', () => {
     expect(service.stdout).toContain(message);
   });
 
+  it.each([
+    [[], 3],
+    [['--role', 'api'], 4],
+  ])('reports the paused and delayed jobs of the queues that it waits for, with the flags %j', async (flags, remaining) => {
+    const dataDir = orchd.folder();
+    const queue = await createQueue({ dataDir, log });
+    await queue.enqueueMany([job, job, { ...job, delayMs: WEEK }, { ...job, queue: 'other', delayMs: WEEK }]);
+    await queue.pause('default', { forMs: WEEK });
+    await queue.close();
+    const service = orchd.launch({ storage: 'wal', dataDir, flags: ['--until-empty', ...flags] });
+    expect(await service.exited).toEqual({ code: 0, signal: null });
+    expect(service.stdout).toContain(`no job can run now: 0 done, 0 dead, ${remaining} paused or delayed`);
+  });
+
   it('logs its progress, and exits with 1 if a signal stops it first', async () => {
     const dataDir = orchd.folder();
     const queue = await createQueue({ dataDir, log });

@@ -93,7 +93,7 @@ async function openInput(file: string): Promise<{ chunks: AsyncIterable<Buffer>;
 }
 
 /**
- * Gives each job a dedupe key, so that repeating the command adds no job twice. The key depends on the content of the row and not on its line,
+ * Gives each job a dedupe key, so that repeating the command skips stored jobs. The key depends on the content of the row and not on its line,
  * so it stays the same when other rows are fixed or removed. Identical rows are numbered.
  */
 async function* toJobs(rows: AsyncIterable<Row>, template: Partial<JobRequestDto>, fromLine: number): AsyncGenerator<RowJob> {

@@ -31,7 +31,7 @@ Values:
 
 Exit codes of the service:
   0   stopped by a signal, or by --until-empty
-  1   with --until-empty: a job died, or jobs were left unfinished
+  1   with --until-empty: a job died, or due jobs did not run
   65  the write-ahead log is damaged
   74  the storage failed or is not writable
   75  the data directory is locked, or the port is in use

@@ -39,12 +39,27 @@ export class UntilEmpty {
     try {
       await this.app.get(QueueService).untilEmpty({ queue });
       this.#isEmpty = true;
-      this.log.info({ done: this.#done, dead: this.#dead }, `no job is left to run: ${this.#done} done, ${this.#dead} dead`);
+      await this.#logOutcome(queue);
     } catch (error) {
       this.log.error({ done: this.#done, dead: this.#dead }, `--until-empty: ${(error as Error).message}`);
     } finally {
       clearInterval(timer);
     }
+  }
+
+  /** The wait disregards paused and delayed jobs, so this reports them. A failure to count them does not change the exit code. */
+  async #logOutcome(selected: readonly string[] | undefined): Promise<void> {
+    const remaining = await this.#countRemaining(selected).catch(() => undefined);
+    const counts = { done: this.#done, dead: this.#dead, remaining };
+    const outcome = `${counts.done} done, ${counts.dead} dead`;
+    if (remaining === 0) this.log.info(counts, `no job is left to run: ${outcome}`);
+    else this.log.info(counts, `no job can run now: ${outcome}, ${remaining ?? 'an unknown number'} paused or delayed`);
+  }
+
+  async #countRemaining(selected: readonly string[] | undefined): Promise<number> {
+    const service = this.app.get(QueueService);
+    const counting = selected?.map((queue) => service.counts(queue, ['ready', 'delayed'])) ?? [this.app.get(StorageAdapter).counts()];
+    return (await Promise.all(counting)).reduce((sum, { ready, delayed }) => sum + ready + delayed, 0);
   }
 
   async #logProgress(selected: readonly string[] | undefined): Promise<void> {

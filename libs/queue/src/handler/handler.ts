@@ -114,9 +114,11 @@ export interface HandlerOptions {
    */
   readonly version?: number;
   /**
-   * Undoes the work of a job that is cancelled after it has started. The running steps finish, this function runs with the job's saved steps,
-   * and then the job is `cancelled`. If it fails for good, the job is dead, and a retry continues it. For a thread or a process, set it in the
-   * module. It cannot be combined with `atMostOnce`, `removeOnDead` or `batch`.
+   * Undoes the work of a job that is cancelled after it has started. This function runs with the job's saved steps, and then the job is
+   * `cancelled`. It waits for the running steps, unless their delivery has timed out, hung or lost its lease.
+   *
+   * If it fails for good, the job is dead, and a retry continues it. For a thread or a process, set it in the module. It cannot be
+   * combined with `atMostOnce`, `removeOnDead` or `batch`.
    */
   readonly onCancel?: CancelHandler;
   /**

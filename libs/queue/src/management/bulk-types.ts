@@ -26,7 +26,10 @@ export interface BulkOptions {
   readonly all?: boolean;
   /** Changes at most this many jobs, starting with the lowest ids and the relatives that must go before them. */
   readonly limit?: number;
-  /** Ignores jobs that were created after this time on the storage's clock. Pass the `asOf` of a dry run. Defaults to the start of the call. */
+  /**
+   * Ignores jobs that were created after this time on the storage's clock. Pass the `asOf` of a dry run. Defaults to the start of the call.
+   * With the filter `olderThanMs: 0`, it also ignores jobs that have finished since.
+   */
   readonly asOf?: number;
   /** Continues a stopped action from its `nextCursor`. It requires the `asOf` of the same report. */
   readonly cursor?: string;

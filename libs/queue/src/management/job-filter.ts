@@ -95,7 +95,7 @@ export function matchesFilter(job: JobRecord, { query, tests }: SplitFilter): bo
 
 /** Throws `invalid_argument` unless the value is a non-empty array of allowed strings. */
 export function checkChoices(field: string, values: readonly string[], allowed: readonly string[]): void {
-  if (values instanceof Array && values.length > 0 && values.every((value) => allowed.includes(value))) return;
+  if (Array.isArray(values) && values.length > 0 && values.every((value: string) => allowed.includes(value))) return;
   throw new InvalidArgumentError(field, `must list one or more of ${allowed.join(', ')}`);
 }
 

@@ -1,0 +1,126 @@
+// The manual's scripts and procedures, when time passes or work continues between their steps.
+import { afterEach, expect, it, jest } from '@jest/globals';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import * as orchd from 'orchd';
+import { createTestQueue, type TestQueue, type TestQueueOptions } from 'orchd/testing';
+import { Guide } from '../harness/guide.js';
+import { eventually, ServiceFixture } from '../harness/index.js';
+
+jest.setTimeout(300_000);
+
+const services = new ServiceFixture();
+const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
+const queues: TestQueue[] = [];
+afterEach(() => Promise.all(queues.splice(0).map((queue) => queue.close())));
+
+async function open(options: TestQueueOptions): Promise<TestQueue> {
+  queues.push(await createTestQueue({ ...options, log }));
+  return queues.at(-1)!;
+}
+
+it.each([
+  ['a long rate limit', new orchd.RateLimited(7_200_000)],
+  ['dead jobs', new orchd.DiscardJob('unknown person')],
+])('the script fails after %s, and its second run greets each person once', async (_, fault) => {
+  const dataDir = services.folder();
+  async function runScript(greet: (job: orchd.Job) => unknown): Promise<number> {
+    const queue = await orchd.createQueue({ dataDir, log, handlers: { greet } });
+    await queue.resume('default');
+    for (const action of ['run', 'retry'] as const) await queue.bulk(action, { type: 'greet' });
+    const process = { exitCode: 0 };
+    await new Guide('guides/waiting.md').section('Until the queue is empty').block(0, {}, { queue, process });
+    return process.exitCode;
+  }
+  const greeted: unknown[] = [];
+  expect(await runScript(() => Promise.reject(fault))).toBe(1);
+  expect(await runScript(({ payload }) => greeted.push(payload))).toBe(0);
+  expect(greeted.toSorted()).toEqual(['Ada', 'Grace']);
+});
+
+it('a confirmed deletion spares a job that has died since the dry run', async () => {
+  const queue = await open({ handlers: { 'mail.send': () => Promise.reject(new orchd.DiscardJob('bounced')) } });
+  await queue.enqueueMany([0, 1000].map((delayMs) => ({ id: `after-${delayMs}`, type: 'mail.send', meta: { tenant: 'acme' }, delayMs })));
+  await queue.drain();
+  const bulk = queue.bulk.bind(queue);
+  jest.spyOn(queue, 'bulk').mockImplementationOnce((...args) => bulk(...args).finally(() => queue.advance(1000)));
+  await new Guide('guides/managing-jobs.md').section('Bulk actions').block(0, {}, { queue, console: { log: () => undefined } });
+  expect((await queue.list()).jobs).toMatchObject([{ id: 'after-1000', state: 'dead' }]);
+});
+
+it('orchd jobs delete --all spares a job that has finished since it counted', async () => {
+  const service = await services.start();
+  for (const id of ['early', 'late']) await service.post('/jobs', { id, type: 'simulated', payload: { work_ms: 1 }, delay_ms: 3_600_000 });
+  await service.post('/jobs/early/cancel');
+  async function forward(method: string, url: string): Promise<string> {
+    const asOf = Number(new URL(url, service.url).searchParams.get('as_of'));
+    if (method === 'POST') await eventually('a later time', () => Date.now() > asOf).then(() => service.post('/jobs/late/cancel'));
+    return JSON.stringify((await service.call(method, url)).body);
+  }
+  const proxy = createServer(({ method, url }, response) => {
+    void forward(method!, url!).then((body) => response.setHeader('content-type', 'application/json').end(body));
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const env = { ORCHD_URL: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` };
+  await services.launchBare({ flags: ['jobs', 'delete', '--all', '--state', 'cancelled'], env }).exited;
+  await once(proxy.close(), 'close');
+  expect((await service.call('GET', '/jobs')).body).toMatchObject({ jobs: [{ id: 'late', state: 'cancelled' }] });
+});
+
+it('a continued import repeats no row whose job has been pruned', async () => {
+  const flag = new Guide('guides/enqueueing-files.md').quote(/Fix the row[^.]*`(--[\w-]+)`/);
+  const service = await services.start();
+  const file = join(services.folder(), 'rows.jsonl');
+  async function enqueue(second: unknown, ...more: string[]) {
+    writeFileSync(file, [1, second, 3].map((work_ms) => JSON.stringify({ work_ms })).join('\n'));
+    const flags = ['enqueue', 'simulated', '--file', file, '--delay', '1h', ...more];
+    const command = services.launchBare({ flags, env: { ORCHD_URL: service.url } });
+    await command.exited;
+    return command;
+  }
+  const line = new RegExp(`${flag} (\\d+)`).exec((await enqueue('slow')).stderr)![1]!;
+  expect((await service.post('/bulk/delete?type=simulated')).body).toMatchObject({ count: 1 });
+  expect((await enqueue(2, flag, line)).stdout).toBe('Enqueued 2 jobs.\n');
+});
+
+it('rotating a token never rejects the clients, and revokes the old token', async () => {
+  const steps = new Guide('operations/access.md').section('Tokens of the service').quote(/To rotate one, ([^.]+)/);
+  const [old, fresh] = ['old-0123456789abcdef', 'new-0123456789abcdef'];
+  const tokens = [old];
+  const start = () => services.start({ flags: ['--api-token', tokens.map((token) => `shop:read:${token}`).join()] });
+  const statusOf = async (token: string) => (await service.call('GET', '/stats', { headers: { authorization: `Bearer ${token}` } })).status;
+  let [service, used] = [await start(), old];
+  for (const step of steps.split(',')) {
+    if (step.includes('add')) tokens.push(fresh);
+    if (step.includes('update')) used = fresh;
+    if (step.includes('remove')) tokens.shift();
+    if (step.includes('restart')) service = await service.stop().then(start);
+    expect(await statusOf(used)).toBe(200);
+  }
+  expect(await statusOf(old)).toBe(401);
+});
+
+it("the order's undo reaches the provider even if its step outlasts the job's timeout", async () => {
+  const guide = new Guide('guides/steps.md');
+  expect(guide.section('Limits').text).toContain('must reject a call that arrives after its undo');
+  const calls: string[] = [];
+  let arrive: (() => void) | undefined;
+  const provider = {
+    charge: () => calls.push('charge'),
+    ship: () => new Promise<void>((resolve) => (arrive = resolve)).then(() => calls.push('late shipment')),
+    stopShipment: () => calls.push('stop') > 0,
+    refundIfCharged: () => calls.push('refund'),
+  };
+  await guide.section('Steps: workflows that survive failures').block(0, { orchd: { ...orchd, createQueue: open } }, provider);
+  const queue = queues[0]!;
+  const { id } = await queue.enqueue({ type: 'order.fulfil', payload: { order: '7' }, timeoutMs: 1000, maxAttempts: 1 });
+  await eventually('the shipment to start', () => arrive !== undefined);
+  queue.clock.advance(1000);
+  expect(await queue.runToCompletion(id)).toMatchObject({ state: 'cancelled', failure: { code: 'timeout' } });
+  arrive!();
+  await queue.drain();
+  expect(calls).toEqual(['charge', 'stop', 'refund', 'late shipment']);
+});
