@@ -148,6 +148,22 @@ describePostgres('examples/saas', () => {
     expect((await jobsOf('crm.sync')).filter(({ attempts }) => attempts > 0)).toEqual([]);
   });
 
+  it('sends the current name when an old job is retried', async () => {
+    const user = await signUp('renamer@example.org');
+    const rename = (name: string) => user.send('PUT', '/contacts/bob@example.org', { name });
+    const sent = () => Array.from(output['fake-crm'].matchAll(/^204 PUT \S+bob%40example.org (.*)\n/gm), ([, body]) => body);
+    await admin.send('POST', '/orchd/queues/crm/pause');
+    await rename('Old');
+    const [old] = await jobsOf('crm.sync', user);
+    await admin.send('POST', `/orchd/jobs/${old!.id}/cancel`);
+    await admin.send('POST', '/orchd/queues/crm/resume');
+    await rename('New');
+    await eventually('the new name', () => sent().length > 0);
+    await admin.send('POST', `/orchd/jobs/${old!.id}/retry`);
+    await eventually('the retried job', () => sent().length > 1);
+    expect(sent()).toEqual(['{"name":"New"}', '{"name":"New"}']);
+  });
+
   it('re-indexes once after a burst of edits', async () => {
     const user = await signUp('editor@example.org');
     // On a slow machine, the first job could otherwise start before the last edit.

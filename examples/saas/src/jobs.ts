@@ -9,7 +9,7 @@ export const deliverMail = defineJob<{ to: string; subject: string; body: string
 export const importFile = defineJob<ForUser, { imported: number; rejected: number }>('import.file');
 export const indexContacts = defineJob<ForUser>('contacts.index');
 export const sendDigest = defineJob<ForUser>('digest.send');
-export const syncContact = defineJob<ForUser & { email: string; name: string }>('crm.sync', { queue: 'crm', timeoutMs: 30_000 });
+export const syncContact = defineJob<ForUser & { email: string }>('crm.sync', { queue: 'crm', timeoutMs: 30_000 });
 
 /** At most two rows of one user run at a time, so a large import cannot delay the imports of other users. */
 export const importRow = defineJob<ForUser & { line: number; text: string }>('import.row', {

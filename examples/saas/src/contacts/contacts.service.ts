@@ -23,7 +23,7 @@ export class ContactsService {
     );
     // The group keeps two updates of one contact from overtaking each other.
     const group = { key: `${userId}:${email}`, limit: 1 };
-    await this.queue.enqueue(syncContact.request({ userId, email, name }, { group }), { transaction });
+    await this.queue.enqueue(syncContact.request({ userId, email }, { group }), { transaction });
   }
 
   /** Rebuilds the user's search index two seconds after the last change, or after 30 seconds if the changes do not stop. */
