@@ -91,7 +91,7 @@ function responses({ method, operation }: Route, result: OpenApiSchema): object 
     }),
     ...((operation.body ?? operation.anyBody) && { 413: 'The body is too large.' }),
     ...((method === 'post' || method === 'put') && { 415: 'The body is not `application/json`.' }),
-    503: 'Try again after `Retry-After`. After `outcome_unknown`, repeat the request with the same id or key.',
+    503: 'Try again after `Retry-After`. After `outcome_unknown`, repeat the request with the same key.',
     ...operation.responses,
   };
   const headers = operation.headers && mapValues(operation.headers, (description) => ({ description, schema: { type: 'string' } }));

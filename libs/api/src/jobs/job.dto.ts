@@ -26,7 +26,7 @@ export type ListedJobDto = {
   releases: number;
   /** How many times the job has started. */
   starts: number;
-  /** The fencing token, which increases with every delivery. */
+  /** The fencing token, which increases with every delivery of this job. */
   epoch: number;
   /** Whether the job was asked to stop while it was running, or has a `clean_up`. */
   cancel_requested: boolean;

@@ -114,7 +114,7 @@ export class ReleaseRequestDto extends LeaseDto {
 /** A job that a worker has claimed. */
 export interface ClaimedJobDto {
   readonly id: string;
-  /** The fencing token of this delivery. It needs a 64-bit integer. */
+  /** The fencing token of this delivery. Compare it only with epochs of the same job. It needs a 64-bit integer. */
   readonly epoch: number;
   readonly queue: string;
   readonly type: string;

@@ -24,7 +24,8 @@ export type SignalArguments<Signal> = [Signal] extends [SignalDefinition<infer I
 
 /**
  * Defines a signal once, for `queue.signal` and `ctx.waitForSignal`. Both validate its value, and the wait receives the JSON form of the schema's
- * output. Without a schema, pass the type, as in `defineSignal<{ by: string }>('approval')`. Throws `invalid_argument` for an invalid name or schema.
+ * output. Without a schema, pass the type, as in `defineSignal<{ by: string }>('approval')`. The wait then accepts any value, even an
+ * empty one. Throws `invalid_argument` for an invalid name or schema.
  */
 export function defineSignal<Input = void, Output = Input>(
   name: string,

@@ -13,7 +13,10 @@ export interface JobContext {
    * context without it.
    */
   readonly shutdown?: AbortSignal;
-  /** The fencing token of this delivery. It increases with every delivery, so your database can use it to reject stale writes. */
+  /**
+   * The fencing token of this delivery, which increases with every delivery of this job. To reject stale writes, keep the highest epoch for
+   * each `job.id` in your database. The epochs of different jobs cannot be compared.
+   */
   readonly epoch: number;
   /** The number of this attempt, starting at 1. Deliveries that were requeued or released do not count. */
   readonly attempt: number;

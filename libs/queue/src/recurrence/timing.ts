@@ -92,7 +92,9 @@ export function portableCron(cron: string): string {
 /** Describes an `endAt` that has passed, or returns null. */
 export function endProblem(timing: ScheduleTiming, now: number): string | null {
   const { endAt = Infinity } = windowOf(timing);
-  return endAt < now ? `Its end, ${new Date(endAt).toISOString()}, is in the past, so it has no further runs. Set a later endAt` : null;
+  return endAt < now
+    ? `Its end, ${new Date(endAt).toISOString()}, is in the past, so it has no further runs unless you set a later endAt`
+    : null;
 }
 
 /** Returns the first `count` runs after `after`, up to and including `until`. */

@@ -29,7 +29,11 @@ export class ResultTimeoutError extends OrchdError {
     cause?: unknown,
   ) {
     const lastError = job.error ? `. Its last error was: ${job.error.message}` : '';
-    const advice = job.state === 'ready' && job.starts === 0 ? `. Does a process run '${job.type}' jobs in the queue '${job.queue}'?` : '';
+    const advice =
+      job.state === 'ready' && job.starts === 0
+        ? `. Does a process run '${job.type}' jobs in the queue '${job.queue}'? ` +
+          'If a handler is waiting for this job, use ctx.children, which frees its worker'
+        : '';
     const state = job.awaitedSignal === undefined ? job.state : `waiting for the signal '${job.awaitedSignal}'`;
     const message =
       cause === undefined

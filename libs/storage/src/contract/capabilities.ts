@@ -39,7 +39,7 @@ export const BUILT_IN_CAPABILITIES = {
 /** The optional features that a call can depend on, each with the rest of the error message for a storage that lacks it. */
 const MISSING = {
   meta: 'does not support metadata. Put the values in the payload',
-  transactions: 'has none. Make this call after your commit, with an id or a dedupeKey',
+  transactions: 'has none. Make this call after your commit, with a dedupeKey',
   groups: 'does not support groups or maxActive',
   groupHolds: 'cannot rate limit, pause or list a group',
   savedNotes: 'cannot store the notes of saved values',

@@ -39,8 +39,8 @@ const NOTE_PATTERN = new RegExp(`^[ -~]{1,${LIMITS.savedNote}}$`);
  * **composition** are optional: each of their methods has a default, and an adapter can add them one capability at a time.
  *
  * Every method can reject with an {@link OrchdError}. After `invalid_argument`, `not_open`, `storage_unavailable`, `storage_full` and
- * `storage_busy`, the call has had no effect and never will. After `outcome_unknown`, the reply was lost, so repeat the call with the same id
- * or key. Each method lists its other error codes.
+ * `storage_busy`, the call has had no effect and never will. After `outcome_unknown`, the reply was lost, so repeat the call with the same
+ * dedupe key. Each method lists its other error codes.
  */
 export abstract class StorageAdapter extends StorageCoordination {
   // Level 1, core: every adapter implements these. Their options, such as `remove` or `forChildren`, may need a later level.
