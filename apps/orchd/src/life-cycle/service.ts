@@ -21,6 +21,8 @@ import { UntilEmpty } from './until-empty.js';
 
 /** The process exits this long after the grace period, even if something is still open. */
 const FORCED_EXIT_MS = 2000;
+/** Under npm, one Ctrl-C can arrive twice within this time: from the terminal, and forwarded by npm. */
+const DUPLICATE_SIGINT_MS = 500;
 const SPACE_RETRY_MS = 2000;
 /** Node's default of 511 overflows when remote workers reconnect after a restart. The operating system applies its own limit. */
 const LISTEN_BACKLOG = 65_535;
@@ -42,6 +44,7 @@ export class Service {
   /** The exit code, once a shutdown has started. */
   #code: ExitCode | null = null;
   #untilEmpty: UntilEmpty | null = null;
+  #firstSigintAt: number | null = null;
 
   constructor(
     private readonly settings: Settings,
@@ -76,6 +79,10 @@ export class Service {
 
   /** Starts a graceful shutdown. A second signal cuts the grace period short. */
   stop(signal: NodeJS.Signals): void {
+    if (signal === 'SIGINT') {
+      if (this.#firstSigintAt === null) this.#firstSigintAt = performance.now();
+      else if (performance.now() - this.#firstSigintAt < DUPLICATE_SIGINT_MS) return;
+    }
     if (this.#code === null) return this.#shutDown(`${signal}: shutting down`, EXIT.stopped);
     this.log.warn(`${signal} again: releasing running jobs now`);
     this.#endGrace();
