@@ -44,9 +44,8 @@ const server = app.listen(Number(PORT), '127.0.0.1', (error) => {
   console.log(`listening on http://127.0.0.1:${PORT}`);
 });
 
-async function shutDown(): Promise<void> {
-  await admin.close();
-  await new Promise((resolve) => server.close(resolve));
-  await queue.close();
-}
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void shutDown());
+// The listeners stay installed, because one Ctrl-C can arrive twice under npm.
+await new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
+await admin.close();
+await new Promise((resolve) => server.close(resolve));
+await queue.close();

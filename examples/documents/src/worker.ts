@@ -12,4 +12,4 @@ const queue = await createQueue({
   }),
 });
 
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void queue.close());
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void queue.close());
