@@ -1,15 +1,20 @@
 # Prometheus alerts for orchd's /metrics. Add this file to `rule_files`, and adjust the durations and thresholds to your workload.
 #
-# Processes that share a storage report the same job counts, so the rules use `max by`.
+# Processes that share a storage report the same job counts, so the rules use `max by`. If Prometheus scrapes several storages, give
+# each target a `storage` label. Otherwise one storage can hide the problems of another.
 groups:
   - name: orchd
     rules:
+      # Counts are also missing during an outage, which OrchdTakesNoJobs reports. A retired or relabelled storage is missing for a day.
       - alert: OrchdIsMissing
-        expr: absent(orchd_jobs)
+        expr: >
+          (absent(orchd_jobs) unless on () ALERTS{alertname="OrchdTakesNoJobs", alertstate="firing"})
+          or (group by (storage) (last_over_time(orchd_jobs[1d]))
+          unless on (storage) (orchd_jobs or ALERTS{alertname="OrchdTakesNoJobs", alertstate="firing"}))
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: No orchd process is reporting metrics
+          summary: No orchd process is reporting metrics{{ with $labels.storage }} for {{ . }}{{ end }}
           description: Either orchd is not running, or Prometheus has no valid token for /metrics.
 
       - alert: OrchdTakesNoJobs
@@ -29,7 +34,7 @@ groups:
           description: Free up space, or keep fewer finished jobs (--keep-finished, --keep-dead-ms).
 
       - alert: OrchdWaitingJobsStuck
-        expr: max(orchd_storage_oldest_hint_seconds) > 60
+        expr: max by (storage) (orchd_storage_oldest_hint_seconds) > 60
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -37,7 +42,7 @@ groups:
           description: Check orchd's log output for the reason, and look in pg_locks for a transaction that has locked a row of the job table.
 
       - alert: OrchdOldSnapshot
-        expr: max(orchd_storage_oldest_snapshot_seconds) > 3600
+        expr: max by (storage) (orchd_storage_oldest_snapshot_seconds) > 3600
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -45,7 +50,7 @@ groups:
           description: Look for the oldest backend_xmin in pg_stat_activity, the oldest xmin in pg_replication_slots, and pg_prepared_xacts.
 
       - alert: OrchdStorageSlow
-        expr: max(orchd_storage_latency_seconds) >= 0.25
+        expr: max by (storage) (orchd_storage_latency_seconds) >= 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -54,7 +59,7 @@ groups:
 
       # The series exists only while the dashboard reports the type as failing. It covers workers that Prometheus does not scrape.
       - alert: OrchdRunsFail
-        expr: max by (queue, type) (orchd_failing_runs_ratio) > 0
+        expr: max by (storage, queue, type) (orchd_failing_runs_ratio) > 0
         for: 3m
         labels: { severity: warning }
         annotations:
@@ -64,7 +69,7 @@ groups:
             remaining attempts. After the fix, resume them and run `orchd jobs run --all --retrying --type {{ $labels.type }}`.
 
       - alert: OrchdRunsOverdue
-        expr: max by (queue, type) (orchd_overdue_runs) > 0
+        expr: max by (storage, queue, type) (orchd_overdue_runs) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -73,27 +78,47 @@ groups:
 
       # The series exists only while the dashboard reports the loss.
       - alert: OrchdJobsDropped
-        expr: max by (queue, type, reason) (orchd_dropped_jobs) > 0
+        expr: max by (storage, queue, type, reason) (orchd_dropped_jobs) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} jobs of type {{ $labels.type }} were dropped in the last hour: {{ $labels.reason }}'
           description: Expired jobs waited longer than expireAfterMs. Removed jobs died with removeOnDead, and the workers logged their errors.
 
       - alert: OrchdJobsCrash
-        expr: max(max_over_time(orchd_crash_suspects[5m])) > 0
+        expr: max by (storage) (max_over_time(orchd_crash_suspects[5m])) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} jobs were running during repeated crashes of their processes'
           description: One of them may exhaust the memory. `orchd top` shows which. Cancel it, or run its handler in a process of its own.
 
-      # Both metrics are needed, because the gauge is capped at 10,000 and the counter misses jobs that die with their process.
-      - alert: OrchdJobsDie
+      # These two metrics are absent both at zero and during a gap. Their copies record a drop to zero, which distinguishes the two cases.
+      - record: orchd:dead_jobs:reported
         expr: >
-          (max by (queue, type) (orchd_dead_jobs)
-          > (max by (queue, type) (orchd_dead_jobs offset 15m) or max by (queue, type) (orchd_dead_jobs) * 0)
-          or sum by (queue, type) (increase(orchd_jobs_died_total[15m])) > 0
-          or sum by (queue, type) (orchd_jobs_died_total unless orchd_jobs_died_total offset 15m))
-          unless on (queue, type) orchd_expected_deaths
+          max by (storage, queue, type) (orchd_dead_jobs)
+          or (0 * (last_over_time(orchd:dead_jobs:reported[1d]) > 0) and on (storage) orchd_jobs)
+      - record: orchd:jobs_died:reported
+        expr: >
+          orchd_jobs_died_total
+          or (0 * (last_over_time(orchd:jobs_died:reported[1d]) > 0) and on (job, instance) orchd_storage_writable)
+
+      # Both metrics are needed, because the gauge is capped at 10,000 and the counter misses jobs that die with their process.
+      # After a gap in the metrics, every series looks new. It is ignored if the last report before the gap had the same value.
+      - alert: OrchdJobsDie
+        expr: |
+          (
+            max by (storage, queue, type) (orchd_dead_jobs)
+            > (max by (storage, queue, type) (orchd_dead_jobs offset 15m) or max by (storage, queue, type) (orchd_dead_jobs) * 0)
+            unless max by (storage, queue, type) (orchd_dead_jobs) == last_over_time(orchd:dead_jobs:reported[1d] offset 15m)
+            or sum by (storage, queue, type) (increase(orchd_jobs_died_total[15m])) > 0
+            or sum by (storage, queue, type) (
+              orchd_jobs_died_total unless orchd_jobs_died_total offset 15m
+              unless (
+                orchd_jobs_died_total == last_over_time(orchd:jobs_died:reported[1d] offset 15m)
+                unless on (job, instance) process_start_time_seconds != last_over_time(process_start_time_seconds[1d] offset 15m)
+              )
+            )
+          )
+          unless on (storage, queue, type) orchd_expected_deaths
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of type {{ $labels.type }} died in the last 15 minutes'
@@ -102,9 +127,9 @@ groups:
       # A backlog that waits only for the queue's rate limit is no incident, unless it grows.
       - alert: OrchdJobsWait
         expr: >
-          max by (queue) (orchd_queue_oldest_ready_seconds) > 300
-          unless on (queue) max by (queue) (orchd_queue_paused) == 1
-          unless on (queue) (orchd_queue_at_rate_limit and on (queue) delta(orchd_queue_jobs{state="ready"}[5m]) <= 0)
+          max by (storage, queue) (orchd_queue_oldest_ready_seconds) > 300
+          unless on (storage, queue) max by (storage, queue) (orchd_queue_paused) == 1
+          unless on (storage, queue) (orchd_queue_at_rate_limit and on (storage, queue) delta(orchd_queue_jobs{state="ready"}[5m]) <= 0)
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -114,9 +139,9 @@ groups:
       # The age is missing if orchd could not find a waiting job quickly, and the alert then fires on the count alone.
       - alert: OrchdGroupsWait
         expr: >
-          max by (queue) (orchd_queue_jobs{state="waiting_for_slot"}) > 0
-          unless on (queue) max by (queue) (orchd_queue_oldest_slot_wait_seconds) <= 300
-          unless on (queue) max by (queue) (orchd_queue_paused) == 1
+          max by (storage, queue) (orchd_queue_jobs{state="waiting_for_slot"}) > 0
+          unless on (storage, queue) max by (storage, queue) (orchd_queue_oldest_slot_wait_seconds) <= 300
+          unless on (storage, queue) max by (storage, queue) (orchd_queue_paused) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -126,7 +151,7 @@ groups:
             group with a limit of 1. `orchd groups list {{ $labels.queue }}` shows the groups and why they wait.
 
       - alert: OrchdJobsUnserved
-        expr: max by (queue, type, reason) (orchd_unserved_jobs) > 0
+        expr: max by (storage, queue, type, reason) (orchd_unserved_jobs) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -134,7 +159,7 @@ groups:
           description: Start workers for the queue, or deploy the handler. The jobs will then start automatically.
 
       - alert: OrchdSchedulesOverdue
-        expr: max by (type) (orchd_schedules_overdue) > 0
+        expr: max by (storage, type) (orchd_schedules_overdue) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -142,7 +167,7 @@ groups:
           description: No process has their handler and workers for their queue. `orchd schedules` lists them.
 
       - alert: OrchdQueuePaused
-        expr: max by (queue) (orchd_queue_paused) == 1
+        expr: max by (storage, queue) (orchd_queue_paused) == 1
         for: 1h
         labels: { severity: info }
         annotations:
@@ -158,7 +183,7 @@ groups:
           description: Some handlers are hanging. Find their job types in the logs, and set timeoutMs for them.
 
       - alert: OrchdProcessMissing
-        expr: max(orchd_processes{state="missing"}) > 0
+        expr: max by (storage) (orchd_processes{state="missing"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -87,13 +87,15 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 3
+          # An outage fails this probe on all pods at once, but they must keep receiving requests while calls wait for the storage.
+          # Keep (failureThreshold - 1) * periodSeconds above ORCHD_OUTAGE_WAIT_MS, which is 15 s by default.
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 2
+            failureThreshold: 9
           # The pod keeps accepting requests for three seconds, so that proxies have time to stop routing to it.
           lifecycle:
             preStop:

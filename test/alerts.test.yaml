@@ -141,3 +141,130 @@ tests:
           eval_time: 10m,
           exp_samples: [{ labels: '{alertname="OrchdIsMissing"}', value: 1 }],
         }
+
+  - name: a gap in the scrapes does not report old deaths
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_storage_writable', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_jobs_died_total{queue="default",type="mail"}', values: '1x39 stale _x19 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+
+  - name: an outage is reported only as an outage
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_storage_writable', values: '1x39 0x19 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdTakesNoJobs"}', value: 1 }
+
+  - name: a process keeps crashing before its storage opens
+    interval: 1m
+    input_series:
+      - { series: 'orchd_storage_writable', values: '_x60 0 stale _ 0 stale _ 0 stale _ 0 stale _ 0 stale _ 0 stale _ 0 stale _' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[1m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+
+  - name: a job dies during a gap
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '5x39 stale _x19 6x30' }
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '5x39 stale _x19 6x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+
+  - name: dead jobs are retried during a gap, and one dies again
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '5x39 stale _x19 1x30' }
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '5x39 stale _x19 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+
+  - name: a dead job is retried before a gap, and another dies during it
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '1x19 0x19 stale _x19 1x30' }
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '1x19 stale _x39 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+
+  - name: a process restarts during a gap, and counts as many deaths as before
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '0x39 stale _x19 0x30' }
+      - { series: 'orchd_storage_writable', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_jobs_died_total{queue="default",type="mail"}', values: '1x39 stale _x19 1x30' }
+      - { series: 'process_start_time_seconds', values: '0x39 stale _x19 3000x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+
+  - name: a process restarts before a gap, and counts as many deaths as before
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '0x39 stale _x19 0x30' }
+      - { series: 'orchd_storage_writable', values: '1x39 stale _x19 1x30' }
+      - { series: 'orchd_jobs_died_total{queue="default",type="mail"}', values: '1x19 stale _x39 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+
+  - name: one storage is healthy, one is not scraped, and one has an outage
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{storage="a"}', values: '0x80' }
+      - { series: 'orchd_jobs{storage="b"}', values: '0x39 stale' }
+      - { series: 'orchd_jobs{storage="c"}', values: '0x39 stale' }
+      - { series: 'orchd_storage_writable{storage="c"}', values: '1x39 0x40' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdIsMissing",storage="b"}', value: 1 }
+          - { labels: '{alertname="OrchdTakesNoJobs",storage="c"}', value: 1 }
+
+  - name: the pause and the dead jobs of one storage hide nothing in another
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{storage="a"}', values: '9x80' }
+      - { series: 'orchd_queue_paused{storage="a",queue="default"}', values: '0x29 1x50' }
+      - { series: 'orchd_dead_jobs{storage="a",queue="default",type="mail"}', values: '9x80' }
+      - { series: 'orchd_dead_jobs{storage="b",queue="default",type="mail"}', values: '_x60 1x20' }
+      - { series: 'orchd_queue_oldest_ready_seconds{storage="b",queue="default"}', values: '0x39 0+60x40' }
+    promql_expr_test:
+      - expr: group by (alertname, storage) (last_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="OrchdJobsWait",storage="b"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDie",storage="b"}', value: 1 }

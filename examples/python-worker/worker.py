@@ -21,6 +21,8 @@ NAME = f"{socket.gethostname()}.{os.getpid()}"
 # An idle worker notices a shutdown when its claim returns, so it waits less than the 30 s that the service allows.
 WAIT_MS = 5000
 RETRY_S = 0.5
+# A 500 is usually temporary, but the request itself can be its cause.
+MAX_REPEATS_AFTER_500 = 60
 
 
 def count_words(payload, stop):
@@ -46,13 +48,16 @@ def call(verb, body):
     if TOKEN:
         headers["Authorization"] = f"Bearer {TOKEN}"
     request = urllib.request.Request(f"{URL}/work/{verb}", json.dumps(body, allow_nan=False).encode(), headers)
+    repeats_after_500 = 0
     while True:
         try:
             with urllib.request.urlopen(request, timeout=body.get("wait_ms", 0) / 1000 + 10) as response:
                 return json.load(response)
         except urllib.error.HTTPError as error:
+            if error.code == 500 and repeats_after_500 < MAX_REPEATS_AFTER_500:
+                repeats_after_500 += 1
             # While the service restarts, a proxy responds with 502 or 504.
-            if error.code not in (429, 502, 503, 504):
+            elif error.code not in (429, 502, 503, 504):
                 raise Rejected(error.code, error.read().decode(errors="replace")) from None
             problem = error
         except (OSError, http.client.HTTPException) as error:

@@ -4,6 +4,8 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
+import { DEFAULT_OUTAGE_WAIT_MS } from '../../libs/storage/src/settings/storage.settings.js';
+import { Guide } from '../harness/guide.js';
 import { ServiceFixture } from '../harness/index.js';
 import { typeErrors } from '../harness/type-check.js';
 
@@ -53,7 +55,7 @@ interface Container {
   readonly env: { readonly name: string; readonly value?: string; readonly valueFrom?: { readonly secretKeyRef: object } }[];
   readonly ports: { readonly name: string; readonly containerPort: number }[];
   readonly livenessProbe: object;
-  readonly readinessProbe: object;
+  readonly readinessProbe: { readonly periodSeconds: number; readonly failureThreshold: number };
   readonly lifecycle: { readonly preStop: { readonly exec: { readonly command: string[] } } };
   readonly resources: object;
   readonly securityContext: object;
@@ -203,5 +205,25 @@ describe('deploy/orchd.yaml', () => {
       expect(object.spec.template.spec.enableServiceLinks).toBe(false);
       for (const name of Object.keys(envOf(object))) expect(help.stdout).toMatch(new RegExp(`\\s${name}\\b`));
     }
+  });
+});
+
+describe('an outage of the storage', () => {
+  const { periodSeconds, failureThreshold } = workload('Deployment').spec.template.spec.containers[0].readinessProbe;
+  /** The first probe can fail as soon as the outage starts. */
+  const toleratedS = (threshold: number) => (threshold - 1) * periodSeconds;
+  const advised = (pattern: RegExp) => Number(new Guide('operations/production.md').section('Settings by task').quote(pattern));
+  const failoverS = advised(/--outage-wait-ms (\d+)m\b/) * 60;
+
+  it('leaves the pods ready while calls wait', () => {
+    expect(toleratedS(failureThreshold)).toBeGreaterThan(DEFAULT_OUTAGE_WAIT_MS / 1000);
+  });
+
+  it('leaves the pods ready with the settings for a failover', () => {
+    expect(toleratedS(advised(/failureThreshold: (\d+)/))).toBeGreaterThan(failoverS);
+  });
+
+  it('does not outlast a half-used lease with the settings for a failover', () => {
+    expect((advised(/--lease-ms (\d+)m\b/) * 60) / 2).toBeGreaterThanOrEqual(failoverS);
   });
 });
