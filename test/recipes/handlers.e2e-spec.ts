@@ -16,7 +16,7 @@ afterEach(async () => {
 });
 
 async function open(handlers: orchd.CreateQueueOptions['handlers'], workers = 4) {
-  const log = { debug() {}, log() {}, warn() {}, error() {} };
+  const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
   const queue = await createTestQueue({ handlers, workers, log, steps: { maxAttempts: 5 } });
   opened.push(queue);
   return queue;
