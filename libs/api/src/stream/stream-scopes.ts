@@ -1,3 +1,4 @@
+import { NO_RETRY_SIGNAL, RESERVED_SIGNALS } from '@orchd/storage/internal';
 import type {
   AckOptions,
   CallName,
@@ -36,17 +37,6 @@ const CHANNEL_SCOPES = new Map<unknown, Allowed>([
   ['jobs-finished', WORK],
 ]);
 
-/** This signal marks a dead job that a bulk retry skips. */
-const NO_RETRY = 'orchd:no-retry';
-/** The scopes of the reserved signals. `orchd:wait` stops or moves a job's wait. */
-const SIGNAL_SCOPES = new Map<unknown, Allowed>([
-  ['orchd:wait', OPERATE],
-  // A worker closes a request that its operator has not completed.
-  ['orchd:retry-from', ['operate', 'work']],
-  [NO_RETRY, ['work', 'operate']],
-  ['orchd:cleanup-result', WORK],
-]);
-
 /** The arguments have not been validated yet. */
 const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[]) => Allowed)>> = {
   enqueue: ([jobs, options]) => (areChildren(jobs as NewJob[], options as EnqueueOptions | undefined) ? ['enqueue', 'work'] : ['enqueue']),
@@ -59,8 +49,8 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   refund: WORK,
   save: WORK,
   saved: READ_OR_WORK,
-  signal: ([, name]) => SIGNAL_SCOPES.get(name) ?? ['enqueue'],
-  signals: ([, query]) => ((query as SignalQuery | undefined)?.name === NO_RETRY ? ['read', 'work', 'operate'] : READ_OR_WORK),
+  signal: ([, name]) => RESERVED_SIGNALS.get(name)?.scopes ?? ['enqueue'],
+  signals: ([, query]) => ((query as SignalQuery | undefined)?.name === NO_RETRY_SIGNAL ? ['read', 'work', 'operate'] : READ_OR_WORK),
   // A worker checks whether the group of a waiting job has been paused.
   groups: ([, query]) => ((query as GroupQuery | undefined)?.key === undefined ? READ : READ_OR_WORK),
   pauseGroup: OPERATE,

@@ -1,11 +1,7 @@
 import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type TransactionOption } from '@orchd/storage/core';
-import { is } from '@orchd/storage/internal';
+import { is, RESERVED_SIGNALS, WAIT_CHANGE_SIGNAL } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
-import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
-import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
-import { RETRY_FROM_SIGNAL } from '../saved/retry-from.js';
-import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 import type { SignalDefinition } from './durable-context.js';
 import { checkSchema } from './handler-options.js';
 
@@ -39,6 +35,5 @@ export function defineSignal<Input = void, Output = Input>(
 
 export function rejectReservedSignal(name: string): void {
   if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
-  if ([NO_RETRY_SIGNAL, CLEAN_UP_RESULT_SIGNAL, RETRY_FROM_SIGNAL].includes(name))
-    throw new InvalidArgumentError('name', `'${name}' is reserved`);
+  if (RESERVED_SIGNALS.has(name)) throw new InvalidArgumentError('name', `'${name}' is reserved`);
 }

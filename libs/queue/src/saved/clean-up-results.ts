@@ -1,10 +1,9 @@
 // Passes the return value of a child's `onCancel` to its parent. FORMAT.md describes where it is stored.
 import { hasCode, LIMITS, type JobRecord, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
+import { CLEAN_UP_RESULT_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { firstSaved, type SavedEntry } from './saved-values.js';
 
-/** A child cannot save a value on its parent, so the copy that outlives the child is a signal. */
-export const CLEAN_UP_RESULT_SIGNAL = 'orchd:cleanup-result';
 /** The rest of a parent's signals is left to the application and to operators. */
 const MAX_SIGNALS = LIMITS.signals / 2;
 /** The parent has finished or is gone, there is no room, or the service is too old to allow the signal. */

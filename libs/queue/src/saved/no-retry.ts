@@ -1,4 +1,5 @@
 // Records that the work of a job was started over or undone, so that a bulk retry does not repeat it (rule W4).
+// The fact is a signal with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent.
 import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { NO_RETRY_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
@@ -6,8 +7,6 @@ import { idPrefix } from './child-ids.js';
 import { RESERVED_PREFIXES } from './reserved.js';
 import { firstSaved, savedValues } from './saved-values.js';
 
-/** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
-export { NO_RETRY_SIGNAL };
 /** The text of a parent's value if it applies only to the children that have saved steps. An empty text applies to all children. */
 const WITH_STEPS = 'with-steps';
 /** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */

@@ -1,12 +1,12 @@
 // What a retry from a step forgets, and how its request is stored. FORMAT.md describes the writes.
 import { InvalidArgumentError, LIMITS, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { RETRY_FROM_SIGNAL } from '@orchd/storage/internal';
 import { readFailure } from './final-failure.js';
 import { RESERVED } from './reserved.js';
 import { firstSaved, savedValues } from './saved-values.js';
 import { readStep, withoutReserved, type StoredKind } from './step-format.js';
 import { readNote, type StepNote } from './step-note.js';
 
-export const RETRY_FROM_SIGNAL = 'orchd:retry-from';
 const STEP_KINDS: readonly StoredKind[] = ['step', 'attempts', 'failure'];
 
 export interface RetryPlan {

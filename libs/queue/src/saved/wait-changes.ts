@@ -1,11 +1,10 @@
 // An operator's request to stop or move a job's wait. It is stored, because a job can also be delivered early for other reasons (ADR 0026).
 import { hasCode, LIMITS, newJobId, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { WAIT_CHANGE_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { savedValues } from './saved-values.js';
 import { readStep, type SuspendedState } from './step-format.js';
 
-/** The request is a signal of this name, so it is durable, moves with its job and is deleted with it. */
-export const WAIT_CHANGE_SIGNAL = 'orchd:wait';
 /** If the storage cannot take the signal, the request is a shared record of this kind. */
 const RECORD_KIND = 'wait-change';
 /** How long such a record outlasts the new deadline. The job can still be in a paused queue by then. */

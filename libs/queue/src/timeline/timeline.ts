@@ -1,24 +1,20 @@
 // Reconstructs what happened to a job from its record, its saved values, its signals and the heartbeat of its process.
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
+import { RESERVED_SIGNALS } from '@orchd/storage/internal';
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
 import { isCancellation } from '../handler/last-failure.js';
 import { toBriefJob } from '../job/job.js';
 import { withFailure } from '../saved/final-failure.js';
-import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
-import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
-import { RETRY_FROM_SIGNAL } from '../saved/retry-from.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
 import { readSaved, StepEntries, type Saved } from './step-entries.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
-import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 
 /** Shorter delays and waits for a worker are left out. */
 const MIN_GAP_MS = 1000;
 /** A wait without a timeout is stored with one of 100 years. */
 const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
-const RESERVED_SIGNALS = [WAIT_CHANGE_SIGNAL, NO_RETRY_SIGNAL, CLEAN_UP_RESULT_SIGNAL, RETRY_FROM_SIGNAL];
 const WAITS: readonly string[] = ['sleep', 'children', 'signal'];
 const CLEAN_UP_STATUS = { requested: 'running', started: 'running', done: 'done', skipped: 'cancelled' } as const;
 
@@ -66,7 +62,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...before,
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
-    ...signals.filter(({ name }) => !RESERVED_SIGNALS.includes(name)).map((signal) => receivedEntry(signal, saved)),
+    ...signals.filter(({ name }) => !RESERVED_SIGNALS.has(name)).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...gapEntries(history, known),
     ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job, steps)),

@@ -1,11 +1,12 @@
 // The worker's side of a retry from a step.
 import { hasCode, LIMITS, type JobRecord, type SavedPage, type StorageAdapter } from '@orchd/storage/core';
+import { RETRY_FROM_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import { setTimeout } from '../../real-timers.js';
 import { readNoRetry } from '../../saved/no-retry.js';
 import { RESERVED } from '../../saved/reserved.js';
-import { planRetry, readCalls, readLastRetry, RETRY_FROM_SIGNAL, sendRetryRequest } from '../../saved/retry-from.js';
+import { planRetry, readCalls, readLastRetry, sendRetryRequest } from '../../saved/retry-from.js';
 import type { RetryPlan, RetryRequest } from '../../saved/retry-from.js';
 import { firstSaved } from '../../saved/saved-values.js';
 import { FORGOTTEN, forgottenText } from '../../saved/step-format.js';
