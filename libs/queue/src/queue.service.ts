@@ -402,10 +402,14 @@ export class QueueService {
 
   /**
    * Lists the steps and sleeps that `retry(id, { from })` would forget. Both reject with `invalid_argument` if the step is unknown, and with
-   * `conflict` if it is nested or precedes a wait for children or a signal, or if the job has a cursor, a `cleanUp` or a copy.
+   * `conflict` if it is nested or precedes a wait for children or a signal, or if the job has a cursor or a copy.
+   *
+   * A failed `ctx.children` call counts as a step, and keeps the children that it has enqueued. A job with a `cleanUp` accepts only a failed step
+   * of that clean-up, and forgets nothing else. `keeps` then lists the finished steps that followed it.
    */
-  async previewRetry(id: string, options: { from: string }): Promise<{ forgets: readonly string[] }> {
-    return { forgets: (await prepareRetry(this.storage, id, options?.from)).plan.names };
+  async previewRetry(id: string, options: { from: string }): Promise<{ forgets: readonly string[]; keeps?: readonly string[] }> {
+    const { names, keeps } = (await prepareRetry(this.storage, id, options?.from)).plan;
+    return { forgets: names, ...(keeps && { keeps }) };
   }
 
   /**

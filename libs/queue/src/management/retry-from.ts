@@ -1,18 +1,22 @@
 // The operator's side of a retry from a step. Only a worker can change saved values, so this stores a request for the next delivery.
 import { jobIsEmptied, OrchdError, InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
 import { readNoRetry } from '../saved/no-retry.js';
-import { planRetry, readLastRetry, sendRetryRequest, type RetryPlan } from '../saved/retry-from.js';
+import { planRetry, readLastRetry, sendRetryRequest, type PlannedRetry } from '../saved/retry-from.js';
 
 /** Resolves with the request that `retryFrom` would store, and changes nothing. */
-export async function prepareRetry(storage: StorageAdapter, id: string, from: unknown): Promise<{ epoch: number; plan: RetryPlan }> {
+export async function prepareRetry(storage: StorageAdapter, id: string, from: unknown): Promise<{ epoch: number; plan: PlannedRetry }> {
   if (typeof from !== 'string' || from === '') throw new InvalidArgumentError('from', 'must be the name of a step');
   const job = await storage.get(id);
   if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
   if (job.state !== 'dead' && !job.cleanUp) throw new OrchdError('not_dead', `job ${id} is ${job.state}, not dead`);
   if (job.emptied) throw jobIsEmptied(id);
+  if (job.state !== 'dead')
+    throw new OrchdError('conflict', `job ${id} cannot be retried from a step, because it has a clean-up and is ${job.state}, not dead`);
   const plan = await planRetry(storage, job, from);
   const copy = (await readNoRetry(storage, job, null)).find(({ reason }) => reason === 'started_over')?.copy;
-  if (copy) throw new OrchdError('conflict', `job ${id} cannot be retried from a step, because it was started over as ${copy}`);
+  // A copy repeats the handler's work, but does not replace the clean-up.
+  if (copy && !job.cleanUp)
+    throw new OrchdError('conflict', `job ${id} cannot be retried from a step, because it was started over as ${copy}`);
   return { epoch: job.epoch, plan };
 }
 
@@ -21,7 +25,8 @@ export async function prepareRetry(storage: StorageAdapter, id: string, from: un
  * announcement makes the worker wait for the plan.
  */
 export async function retryFrom<T>(storage: StorageAdapter, id: string, from: unknown, redrive: () => Promise<T>): Promise<T> {
-  const { epoch, plan } = await prepareRetry(storage, id, from);
+  const { epoch, plan: planned } = await prepareRetry(storage, id, from);
+  const plan = { from: planned.from, names: planned.names, lastOrder: planned.lastOrder };
   await sendRetryRequest(storage, id, { epoch });
   const job = await redrive();
   let cause: unknown;

@@ -1,10 +1,11 @@
 // What a retry from a step forgets, and how its request is stored. FORMAT.md describes the writes.
 import { InvalidArgumentError, LIMITS, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { RETRY_FROM_SIGNAL } from '@orchd/storage/internal';
+import { parseStored } from '../job/job.js';
 import { readFailure } from './final-failure.js';
 import { RESERVED } from './reserved.js';
 import { firstSaved, savedValues } from './saved-values.js';
-import { readStep, withoutReserved, type StoredKind } from './step-format.js';
+import { readStep, withoutReserved, type SavedAttempts, type StoredKind } from './step-format.js';
 import { readNote, type StepNote } from './step-note.js';
 
 const STEP_KINDS: readonly StoredKind[] = ['step', 'attempts', 'failure'];
@@ -15,6 +16,12 @@ export interface RetryPlan {
   readonly names: readonly string[];
   /** The highest `order` among the job's values. A higher one shows that the job has continued since. */
   readonly lastOrder: number;
+}
+
+/** A plan, and what an operator has to know about it. */
+export interface PlannedRetry extends RetryPlan {
+  /** For a clean-up, the finished steps and the fan-outs that started after the failed step. This list is not stored. */
+  readonly keeps?: readonly string[];
 }
 
 /** The value of the signal. It is an announcement without `plan`, and a decision with it. A null plan stands for a plain retry. */
@@ -32,6 +39,8 @@ interface SavedCall {
   readonly label: string;
   /** Whether the value only records a failure that no longer counts. */
   readonly isTrace: boolean;
+  /** It is empty unless the value is a failure, or belongs to a `ctx.children` call. */
+  readonly state: Partial<SavedAttempts>;
   readonly note: StepNote | undefined;
 }
 
@@ -55,34 +64,52 @@ export async function readCalls(storage: StorageAdapter, id: string): Promise<Sa
     for (const { name: key, text, note } of withoutReserved(page)) {
       const { kind, name, json } = readStep(key, text ?? '');
       const isTrace = json === '' && (kind === 'failure' || kind === 'attempts');
-      calls.push({ key, kind, name, label: kind === 'version' ? `ctx.version(${name})` : name, isTrace, note: readNote(note) });
+      const hasState = json !== '' && (kind === 'failure' || kind === 'attempts' || kind === 'children');
+      const state = hasState ? (Object(parseStored(json)) as SavedCall['state']) : {};
+      calls.push({ key, kind, name, label: kind === 'version' ? `ctx.version(${name})` : name, isTrace, state, note: readNote(note) });
     }
   }
   return calls.sort((a, b) => (a.note?.order ?? 0) - (b.note?.order ?? 0));
 }
 
+/** Returns the saved final failure of a step or a `ctx.children` call in the handler or the clean-up, unless the call has since succeeded. */
+export function findFailure(calls: readonly SavedCall[], name: string, phase: 'handler' | 'cleanUp'): SavedCall | undefined {
+  const own = calls.filter(({ label, isTrace }) => label === name && !isTrace);
+  if (own.some(({ kind, state }) => kind === 'step' || (kind === 'children' && state.until !== undefined))) return undefined;
+  return own.find(({ kind, state }) => (kind === 'failure' || state.final) && phase === (state.inCleanUp ? 'cleanUp' : 'handler'));
+}
+
 /** Rejects with the reason if the job's saved values do not allow a retry from this step. */
-export async function planRetry(storage: StorageAdapter, { id, cleanUp }: JobRecord, from: string): Promise<RetryPlan> {
+export async function planRetry(storage: StorageAdapter, { id, cleanUp }: JobRecord, from: string): Promise<PlannedRetry> {
   requireCapability(storage.capabilities, 'steps', 'from');
   requireCapability(storage.capabilities, 'signals', 'from');
   const conflict = (reason: string): Error =>
     new OrchdError('conflict', `job ${id} cannot be retried from step '${from}', because ${reason}`);
-  if (cleanUp) throw conflict('its clean-up may have undone earlier steps');
-  if (await readFailure(storage, id)) throw conflict('cancelOnFailure has requested its clean-up. A plain retry runs the clean-up');
+  if (!cleanUp && (await readFailure(storage, id)))
+    throw conflict('cancelOnFailure has requested its clean-up. A plain retry runs the clean-up');
   const calls = await readCalls(storage, id);
+  const hasFailed = findFailure(calls, from, cleanUp ? 'cleanUp' : 'handler') !== undefined;
+  if (cleanUp && !hasFailed) throw conflict('its clean-up may have undone earlier steps, and has saved no final failure of that step');
   const own = calls.filter(({ kind, name }) => name === from && STEP_KINDS.includes(kind));
   if (own.length === 0) throw new InvalidArgumentError('from', `job ${id} has no step '${from}'. Its timeline lists the steps`);
   if (own.some(({ note }) => note?.place?.isNested)) throw conflict('that step ran inside another step. Retry from the outer step');
-  if (calls.some(({ kind }) => kind === 'cursor')) throw conflict('it has saved a cursor, whose earlier values are not kept');
+  if (!cleanUp && calls.some(({ kind }) => kind === 'cursor')) throw conflict('it has saved a cursor, whose earlier values are not kept');
   // Version 0.4.0, whose steps have no place, started the order again in each delivery.
   if (calls.some(({ kind, note }) => (kind === 'step' ? note?.place : note) === undefined))
     throw conflict('the order of its steps was not recorded');
+
+  const lastOrder = calls.at(-1)!.note!.order;
+  if (cleanUp) {
+    const later = calls.slice(calls.indexOf(own[0]!)).filter(({ kind, name }) => name !== from && (kind === 'step' || kind === 'children'));
+    return { from, names: [from], lastOrder, keeps: later.map(({ name }) => name) };
+  }
 
   // A call has the position of its first value that still counts.
   const counted = new Set(calls.filter(({ isTrace }) => !isTrace).map(({ label }) => label));
   const all = [...new Set(calls.filter(({ isTrace, label }) => !isTrace || !counted.has(label)).map(({ label }) => label))];
   const names = all.slice(all.indexOf(from));
-  const wait = calls.find(({ kind, label }) => (kind === 'children' || kind === 'signal') && names.includes(label));
+  const waits = calls.filter(({ kind, name }) => kind === 'signal' || (kind === 'children' && !(name === from && hasFailed)));
+  const wait = waits.find(({ label }) => names.includes(label));
   if (wait) throw conflict(`the wait '${wait.name}' for ${wait.kind === 'signal' ? 'a signal' : 'children'} cannot be forgotten`);
-  return { from, names, lastOrder: calls.at(-1)!.note!.order };
+  return { from, names, lastOrder };
 }

@@ -6,10 +6,11 @@ import { stringify } from '../../job/json-text.js';
 import { setTimeout } from '../../real-timers.js';
 import { readNoRetry } from '../../saved/no-retry.js';
 import { RESERVED } from '../../saved/reserved.js';
-import { planRetry, readCalls, readLastRetry, sendRetryRequest } from '../../saved/retry-from.js';
+import { findFailure, planRetry, readCalls, readLastRetry, sendRetryRequest } from '../../saved/retry-from.js';
 import type { RetryPlan, RetryRequest } from '../../saved/retry-from.js';
 import { firstSaved } from '../../saved/saved-values.js';
-import { FORGOTTEN, forgottenText } from '../../saved/step-format.js';
+import { FORGOTTEN, forgottenText, stepKey, stepText } from '../../saved/step-format.js';
+import { noteText } from '../../saved/step-note.js';
 import type { Delivery } from '../delivery.js';
 
 /** How long after a retry a worker waits for the plan that was announced. */
@@ -24,8 +25,7 @@ const MAX_NAMES_LISTED = 10;
 export async function forgetSteps(storage: StorageAdapter, delivery: Delivery, firstPage: SavedPage): Promise<boolean> {
   const { job, progress } = delivery;
   const mayBeRetried = firstPage.nextCursor !== null || firstPage.values.some(({ name }) => name === RESERVED.retried);
-  // A clean-up needs the values of the steps that it undoes.
-  if (!mayBeRetried || job.cleanUp || !storage.capabilities.signals || (await readRequests(storage, job)).length === 0) return false;
+  if (!mayBeRetried || !storage.capabilities.signals || (await readRequests(storage, job)).length === 0) return false;
   const retry = await readLastRetry(storage, job.id);
   const handled = await firstSaved(storage, job.id, { of: 'steps', prefix: RESERVED.forgot });
   if (retry === undefined || handled?.text === String(retry.epoch)) return false;
@@ -34,10 +34,21 @@ export async function forgetSteps(storage: StorageAdapter, delivery: Delivery, f
   const calls = plan ? await readCalls(storage, job.id) : [];
   if (plan && calls.some(({ note }) => note === undefined || note.order > plan.lastOrder)) {
     progress.log(`the retry from step ${stringify(plan.from)} forgot nothing, because an older worker had already continued the job`);
+  } else if (plan && job.cleanUp) {
+    // The plan may be meant for the handler, if the job was cancelled after its retry. The clean-up needs the values of those steps.
+    const failure = findFailure(calls, plan.from, 'cleanUp');
+    if (failure) {
+      // An empty `attempts` value keeps the step's position, so that `keeps` is still complete if the step fails again.
+      const note = noteText(calls.find(({ label }) => label === plan.from)!.note!);
+      for (const key of new Set([stepKey('attempts', plan.from), failure.key]))
+        await storage.save(job, key, stepText(plan.from, ''), { note });
+      progress.log(`the retry from step ${stringify(plan.from)} forgot only the failure of that step`);
+    }
   } else if (plan) {
     // The latest call goes first, so that an interruption leaves no value that depends on a forgotten one.
     for (const name of plan.names.toReversed()) {
-      for (const call of calls.filter(({ label }) => label === name))
+      // A failed fan-out resumes at the position in its `children` value.
+      for (const call of calls.filter(({ kind, label }) => label === name && kind !== 'children'))
         await storage.save(job, call.key, forgottenText(call), { note: FORGOTTEN });
     }
     progress.log(`the retry from step ${stringify(plan.from)} forgot ${listNames(plan)}`);
