@@ -44,6 +44,13 @@ async function deadTree(request: object): Promise<{ root: string; leaves: string
   return { root: id, leaves: (await get<JobPageDto>('/jobs?type=leaf')).jobs.map((job) => job.id) };
 }
 
+/** Leaves dead children behind a parent that is done. */
+async function abandonLeaves(count: number): Promise<void> {
+  const jobs = new JobClient(service);
+  const children = new Array(count).fill({ type: 'leaf', payload: 'bad' });
+  await jobs.reached(await jobs.accepted({ type: 'leaf', payload: 'good', children }), 'done');
+}
+
 async function waitsAgain(id: string): Promise<void> {
   await eventually('the root to wait for its children', async () => (await get(`/jobs/${id}`)).waits_for === 'children');
 }
@@ -85,6 +92,14 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
     await page.click('dialog >> text=Retry the parents');
     await waitsAgain(root);
     expect(await resultOf(root)).toHaveLength(2);
+  });
+
+  it.each([2, 11])('warns before it retries %i children whose parent has moved on', async (count) => {
+    await abandonLeaves(count);
+    const { page, complaints } = await browser.open(`${service.url}/dashboard`);
+    await page.getByRole('button', { name: /^Retry/ }).click();
+    expect(await page.textContent('dialog form')).toContain(`This includes ${count} jobs whose parent has moved on.`);
+    expect(complaints).toEqual([]);
   });
 
   it('lets an edited child finish before it retries a parent that would not wait', async () => {
@@ -149,6 +164,15 @@ it('the command line points to a dead parent and to start-over', async () => {
   expect((await run('retry', '--all', '--type', 'branch', '--dry-run')).stderr).toContain('skipping 1 job: 1 already started over');
   expect((await run('retry', '--all', '--type', 'branch', '--force', '--yes')).stdout).toBe('Retried 1 job.\n');
   await resultOf(root);
+});
+
+it('the command line and the API report children whose parent has moved on', async () => {
+  await abandonLeaves(2);
+  const command = orchd.launchBare({ flags: ['jobs', 'retry', '--all', '--dry-run', '--json'], env: { ORCHD_URL: service.url } });
+  expect(await command.exited).toMatchObject({ code: 0 });
+  expect(command.stderr).toContain('warning: This includes 2 jobs whose parent has moved on.');
+  expect(JSON.parse(command.stdout)).toMatchObject({ count: 2, parent_moved_on: 2 });
+  expect((await service.post('/jobs/retry')).body).toMatchObject({ parent_moved_on: 2 });
 });
 
 it('starting over is safe to repeat, and is audited without the payload', async () => {

@@ -347,7 +347,7 @@ export class QueueService {
    * fails part-way, it rejects with a `BulkActionError` that reports what was done. An empty filter requires `options.all`.
    */
   bulk(action: BulkAction, filter: BulkFilter, options: BulkOptions = {}): Promise<BulkReport> {
-    return runBulk(this.#bulk, action, filter, options);
+    return runBulk(this.#bulk, action, filter, options, this.#log);
   }
 
   /** Deletes all jobs that match a filter and are not running. It is a shorthand for {@link bulk} with the action `delete`. */
@@ -558,15 +558,20 @@ export class QueueService {
    * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
    * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
    * It skips the same jobs as {@link bulk}, and counts them in `skippedBy`. It also logs a warning if their work was started over or undone.
+   * Like {@link bulk}, it reports and logs `parentMovedOn`.
    *
    * @deprecated Use {@link bulk} with the action `retry`, which processes all pages.
    */
-  retryMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
+  retryMany(
+    query: RetryQuery = {},
+  ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
     return this.redriveMany(query);
   }
 
   /** @deprecated Use {@link bulk} with the action `retry`, which processes all pages. */
-  redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
+  redriveMany(
+    query: RetryQuery = {},
+  ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
     const known = LIST_FIELDS.filter((field) => field !== 'state');
     this.#ignored.check('retryMany', query, known);
     return retryPage(this.#bulk, query, this.#log);

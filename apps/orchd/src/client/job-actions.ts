@@ -1,5 +1,5 @@
 import type { BulkQueryDto, BulkStepDto, JobDto, SkippedJobsDto } from '@orchd/api';
-import { asCounted, isCleaningUp } from '@orchd/api/display';
+import { addWarnings, asCounted, isCleaningUp, warningTexts, type BulkWarnings } from '@orchd/api/display';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';
@@ -106,9 +106,11 @@ async function applyToAll(
   const bar = new ProgressBar();
   const plan = { count: 0, skipped: 0, as_of: 0 };
   const reasons = new Map<string, SkippedJobsDto>();
+  const warnings: BulkWarnings = {};
   try {
     for await (const step of bulkSteps(service, 'GET', name, query)) {
       Object.assign(plan, { count: plan.count + step.count, skipped: plan.skipped + step.skipped, as_of: step.as_of });
+      addWarnings(warnings, step);
       for (const one of step.skipped_by ?? [])
         reasons.set(one.reason, { ...one, count: one.count + (reasons.get(one.reason)?.count ?? 0) });
       if (step.next_cursor !== null) bar.update(null, `counted ${counted(plan.count, 'job')} so far`);
@@ -122,8 +124,12 @@ async function applyToAll(
     if (plan.count === 0 && action.defaultState && !selection.state) {
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }
+    for (const text of warningTexts(warnings, (jobs) => counted(jobs, 'job'))) warn(text);
     if (flags.dryRun)
-      return context.answer({ ...plan, ...(why && { skipped_by: skippedBy }) }, () => `Would ${name} ${counted(plan.count, 'job')}.\n`);
+      return context.answer(
+        { ...plan, ...warnings, ...(why && { skipped_by: skippedBy }) },
+        () => `Would ${name} ${counted(plan.count, 'job')}.\n`,
+      );
     if (plan.count > 0 && !flags.yes && !(await confirm(`${action.verb} ${counted(plan.count, 'job')}?`))) {
       throw new CommandError(EXIT.incomplete, 'aborted; nothing was changed');
     }

@@ -132,11 +132,15 @@ function filterList({ filter, skipped }: Question): TemplateResult | typeof noth
     <p><small>Jobs that are added from now on are not included.${leftOut}</small></p>`;
 }
 
+function warningNote({ warning }: Question): TemplateResult | typeof nothing {
+  return warning ? html`<p><b>${warning}</b></p>` : nothing;
+}
+
 function areYouSure(question: Question): TemplateResult {
-  const { verb, total, paused, warning } = question;
+  const { verb, total, paused } = question;
   const targets = jobs(total);
   const what = verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`;
-  const text = html`${filterList(question)} ${warning ? html`<p><b>${warning}</b></p>` : nothing}
+  const text = html`${filterList(question)} ${warningNote(question)}
     <p>${CONSEQUENCES[verb]} ${paused && verb === 'retry' ? pausedNote(paused) : nothing}</p>`;
   return yesOrNo(`${what}?`, text, answerButton(what, 'all', verb === 'retry' || verb === 'run' ? 'main' : 'risk'));
 }
@@ -157,7 +161,7 @@ function howToRetry(question: Question, rate: number, setRate: (rate: number) =>
     <input type="number" .value=${String(rate)} min="1" max="10000" aria-label="Jobs per second" @input=${type} @keydown=${enter} /> per
     second`;
   const resume = answerButton(`Resume and retry ${all}`, 'resume');
-  const choices = html`${filterList(question)} ${paused ? html`<p>${pausedNote(paused)}</p>` : nothing}
+  const choices = html`${filterList(question)} ${warningNote(question)} ${paused ? html`<p>${pausedNote(paused)}</p>` : nothing}
   ${way('Try a few first', 'The other jobs stay as they are.', answerButton(`Retry ${TRIAL_SIZE}`, 'few', 'main'))}
   ${way(pace, estimate, answerButton(`Retry ${all} slowly`, 'slowly'))}
   ${way('All at once', 'The jobs run as fast as the workers allow.', answerButton(`Retry ${all}`, 'all'))}

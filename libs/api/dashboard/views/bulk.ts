@@ -1,4 +1,5 @@
 import type { BulkStepDto, JobDto } from '@orchd/api';
+import { addWarnings, warningTexts, type BulkWarnings } from '@orchd/api/display';
 import { ApiError, call, pathOf, type Query } from '../data/api.js';
 import { jobs } from '../components/format.js';
 import type { Verb } from '../components/states.js';
@@ -23,6 +24,7 @@ interface Plan {
   readonly total: number;
   readonly asOf: number;
   readonly skipped: Skipped;
+  readonly warning: string;
 }
 
 export interface Control {
@@ -44,18 +46,20 @@ export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */
 export async function countMatches(verb: Verb, filter: Query, { signal, onProgress }: Control): Promise<Plan> {
   const skipped: Skipped = new Map();
+  const warnings: BulkWarnings = {};
   let total = 0;
   let step: BulkStepDto | undefined;
   do {
     const position: Query = { as_of: step?.as_of, cursor: step?.next_cursor ?? undefined };
     step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
     total += step.count;
+    addWarnings(warnings, step);
     // In a rolling deploy, a step can reach a process of version 0.3.0, which reports no reasons.
     const reasons = step.skipped_by ?? [{ description: 'to which the action does not apply', count: step.skipped }];
     for (const { description, count } of reasons) addSkipped(skipped, description, count);
     onProgress(total);
   } while (step.next_cursor !== null && !signal.aborted);
-  return { total, asOf: step.as_of, skipped };
+  return { total, asOf: step.as_of, skipped, warning: warningTexts(warnings, jobs).join(' ') };
 }
 
 /** Has the server apply an action to all jobs that match a filter. An abort or a failure does not undo earlier steps. */

@@ -74,11 +74,11 @@ export function groupJobs({ queue, type, error }: ErrorGroupDto, all: readonly E
  */
 export async function actOnMatching(verb: Verb, { query, filter }: Matching, paused?: string): Promise<boolean> {
   const counting = progress((counted) => `Counting the matching jobs…${counted > 0 ? ` ${count(counted)} so far` : ''}`);
-  const { total, skipped, asOf } = await countMatches(verb, query, counting);
+  const { asOf, ...plan } = await countMatches(verb, query, counting);
   if (counting.signal.aborted) return false;
   toast(null);
   const confirmed = { ...asCounted(verb, query.state, asOf), ...query };
-  return confirmAndAct({ verb, total, skipped, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
+  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
 }
 
 export async function actOnSelected(verb: Verb, selected: readonly string[], address: Address, paused?: string): Promise<boolean> {

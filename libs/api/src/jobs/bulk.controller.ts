@@ -7,7 +7,7 @@ import { BulkQueryDto } from './query.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { toJobFilter } from './job-search.js';
 import { Operation } from '../http/operation.js';
-import { SKIP_DESCRIPTIONS } from '../display/index.js';
+import { SKIP_DESCRIPTIONS, type BulkWarnings } from '../display/index.js';
 import { readQuery } from '../validation/dto-check.js';
 
 /** A step is short enough for any proxy and for a progress bar. */
@@ -64,13 +64,18 @@ export class BulkController {
   }
 }
 
-export function toSkippedDtos(skippedBy: BulkReport['skippedBy']): BulkStepDto['skipped_by'] {
+/** Converts the skipped jobs and the warnings, which `POST /jobs/retry` also reports. */
+export function toBulkDetails(report: Partial<BulkReport>): Pick<BulkStepDto, 'skipped_by'> & BulkWarnings {
+  return { skipped_by: toSkippedDtos(report.skippedBy), parent_moved_on: report.parentMovedOn };
+}
+
+function toSkippedDtos(skippedBy: BulkReport['skippedBy']): BulkStepDto['skipped_by'] {
   const reasons = skippedBy && (Object.entries(skippedBy) as [SkipReason, number][]);
   return reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] }));
 }
 
-function toStepDto({ count, skipped, skippedBy, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
-  return { count, skipped, skipped_by: toSkippedDtos(skippedBy), as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
+function toStepDto({ count, skipped, asOf, nextCursor, cursorAtLimit, ...details }: BulkReport): BulkStepDto {
+  return { count, skipped, ...toBulkDetails(details), as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
 }
 
 /** With `orchd/http`, the error comes from another copy of the code, so `instanceof` would not recognize it. */

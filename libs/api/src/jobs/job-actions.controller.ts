@@ -2,7 +2,7 @@ import { Delete, Get, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
-import { toSkippedDtos } from './bulk.controller.js';
+import { toBulkDetails } from './bulk.controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto, RedrivenDto } from './job.dto.js';
@@ -138,8 +138,8 @@ export class JobActionsController {
   @Post('retry')
   @Operation({ id: 'retryJobs', scope: 'operate', query: RetryJobsQueryDto, responses: RETRY_MANY })
   async retryMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
-    const { ids, nextCursor, skippedBy } = await this.queue.redriveMany(readQuery(RetryJobsQueryDto, http));
-    return { ids, next_cursor: nextCursor, skipped_by: toSkippedDtos(skippedBy) };
+    const { ids, nextCursor, ...details } = await this.queue.redriveMany(readQuery(RetryJobsQueryDto, http));
+    return { ids, next_cursor: nextCursor, ...toBulkDetails(details) };
   }
 
   /**

@@ -249,6 +249,8 @@ export interface RedrivenDto {
   readonly next_cursor: string | null;
   /** The skipped jobs by reason. It is absent if no job was skipped. */
   readonly skipped_by?: readonly SkippedJobsDto[];
+  /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
+  readonly parent_moved_on?: number;
 }
 
 /** A job that has been stored. */
@@ -285,6 +287,8 @@ export interface BulkStepDto {
   readonly skipped: number;
   /** The skipped jobs by reason. It is absent if no job was skipped. */
   readonly skipped_by?: readonly SkippedJobsDto[];
+  /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
+  readonly parent_moved_on?: number;
   /** Jobs that were created after this time on the storage's clock are ignored. Pass it as `as_of` in the following requests. */
   readonly as_of: number;
   /** The `cursor` for the next step, or null if the action is complete. It can be an empty string. */

@@ -60,14 +60,26 @@ export class Ancestry {
     return facts.find(({ reason }) => reason === 'started_over') ?? facts[0] ?? null;
   }
 
+  /** Whether the parent is done, is gone or has acted on the job's failure. A parent that only died of its children still needs them. */
+  async hasParentMovedOn(job: JobRecord): Promise<boolean> {
+    if (job.parent === undefined) return false;
+    const parent = await this.parentOf(job);
+    if (parent === null || parent.state === 'done' || (await this.#actedOnText(job, parent)) !== null) return true;
+    // If a parent has acted on all of its children at once, only their own marks show which children it had at that time.
+    return (await this.#factsOf(job, parent)).some(({ reason }) => reason === 'parent_acted');
+  }
+
   #factsOf(job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
     const { storage } = this;
     return once(this.#facts, job.id, async () => {
       if (!this.isBare(job)) return readNoRetry(storage, job, parent);
       if (parent === null) return [];
-      const text = await once(this.#actedOn, `${parent.id} ${actedOnKey(parent, job.id)}`, () => readActedOn(storage, job, parent));
-      return actedOnFacts(storage, job, text);
+      return actedOnFacts(storage, job, await this.#actedOnText(job, parent));
     });
+  }
+
+  #actedOnText(job: JobRecord, parent: JobRecord): Promise<string | null> {
+    return once(this.#actedOn, `${parent.id} ${actedOnKey(parent, job.id)}`, () => readActedOn(this.storage, job, parent));
   }
 }
 

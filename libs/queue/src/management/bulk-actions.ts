@@ -3,6 +3,7 @@ import { firstSaved, savedValues } from '../saved/saved-values.js';
 import { currentWaits } from '../saved/wait-changes.js';
 import type { Ancestry } from './ancestry.js';
 import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
+import type { BulkWarning } from './bulk-warnings.js';
 
 /** What bulk actions need from `QueueService`. */
 export interface BulkHost {
@@ -43,6 +44,8 @@ export interface ActionRules {
   readonly prepare?: (jobs: readonly JobRecord[], context: PageContext) => Promise<void>;
   /** Returns why the action leaves a job alone although it matches the filter, or null if the action applies to it. */
   readonly skipReason: (job: JobRecord, context: PageContext) => SkipReason | null | Promise<SkipReason | null>;
+  /** Resolves with the warning that applies to a job that is not skipped, if any. It is called before the job is changed. */
+  readonly warning?: (job: JobRecord, context: PageContext) => Promise<BulkWarning | null>;
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Resolves with false if the job was not changed. */
@@ -64,6 +67,8 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
       const fact = force ? null : await ancestry.whyNotRetry(job);
       return fact === null || (fact.reason === 'parent_acted' && selectsByParent) ? null : fact.reason;
     },
+    // The retry of a job that died in its clean-up only continues the clean-up, which is needed whatever the parent has done.
+    warning: async (job, { ancestry }) => (!job.cleanUp && (await ancestry.hasParentMovedOn(job)) ? 'parentMovedOn' : null),
     first: failedChildren,
     apply: async ({ id }, { host }) => {
       host.assertAccepting();

@@ -163,3 +163,52 @@ describe('the children that a parent has acted on', () => {
     expect(await retry()).toEqual({ ids: [other], parent_acted: 1 });
   });
 });
+
+describe('parentMovedOn', () => {
+  const logged = (jobs: string) => [expect.stringContaining(`${jobs} whose parent has moved on`)];
+  let order: JobRecord;
+  beforeEach(async () => {
+    await queue.enqueueMany([tree('order'), tree('plain')]);
+    order = await claim('order');
+    for (const name of ['ship', 'mail']) await addChild(order, name);
+    await kill('ship', 'mail', 'plain');
+  });
+
+  it.each<[string, () => Promise<unknown>, number, string]>([
+    ['is done', () => storage.ack(order), 2, '2 jobs'],
+    ['is gone', () => storage.ack(order, null, { remove: true }), 2, '2 jobs'],
+    ['is still running after acting on one call', () => markChildrenActedOn(storage, order, 'ship', false), 1, '1 job'],
+  ])('counts the children of a parent that %s, and logs only the real retry', async (_, moveOn, parentMovedOn, jobs) => {
+    await moveOn();
+    for (const dryRun of [true, false]) {
+      expect(await queue.bulk('retry', {}, { all: true, dryRun, onProgress: jest.fn() })).toMatchObject({ count: 3, parentMovedOn });
+    }
+    expect(warnings).toEqual(logged(jobs));
+  });
+
+  it('is absent if the parent only died of its children', async () => {
+    await storage.nack(order, { code: 'failed', message: 'down' }, { dead: true });
+    expect(await queue.bulk('retry', {}, { all: true })).not.toHaveProperty('parentMovedOn');
+    expect(warnings).toEqual([]);
+  });
+
+  it('counts marked children only if they are retried', async () => {
+    await markChildrenActedOn(storage, order);
+    expect(await queue.bulk('retry', {}, { all: true })).not.toHaveProperty('parentMovedOn');
+    expect(await queue.bulk('retry', { parent: 'order' }, { limit: 1 })).toMatchObject({ parentMovedOn: 1 });
+    expect(await queue.bulk('retry', {}, { all: true, force: true })).toMatchObject({ parentMovedOn: 1 });
+  });
+
+  it('is reported and logged by retryMany', async () => {
+    await storage.ack(order);
+    expect(await queue.retryMany()).toMatchObject({ parentMovedOn: 2 });
+    expect(warnings).toEqual(logged('2 jobs'));
+  });
+
+  it('is reported and logged if the storage fails part-way', async () => {
+    await storage.ack(order);
+    jest.spyOn(storage, 'redrive').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'down'));
+    await expect(queue.bulk('retry', { parent: 'order' })).rejects.toMatchObject({ report: { parentMovedOn: 1 } });
+    expect(warnings).toEqual(logged('1 job'));
+  });
+});

@@ -90,6 +90,11 @@ export interface BulkReport {
   readonly skipped: number;
   /** How many of the skipped jobs were left for each reason. It is absent if no job was skipped. */
   readonly skippedBy?: Readonly<Partial<Record<SkipReason, number>>>;
+  /**
+   * For `retry`: how many of the jobs in `count` have a parent that is done, has been deleted or has continued after their failure. That
+   * parent may have handled the failure, for example with a refund, so check this number in a dry run. It is absent if it would be zero.
+   */
+  readonly parentMovedOn?: number;
   /** Jobs that were created after this time on the storage's clock were ignored. */
   readonly asOf: number;
   /** Null if the action is complete. Otherwise pass it as `cursor`, together with `asOf`, to continue. */

@@ -6,6 +6,7 @@ import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport, type SkipReason } from './bulk-types.js';
+import { logWarnings, type BulkWarning, type WarningCounts } from './bulk-warnings.js';
 import { checkChoices, matchesFilter, splitFilter, type SplitFilter } from './job-filter.js';
 
 const BULK_OPTIONS: OptionChecks<BulkOptions> = {
@@ -30,13 +31,26 @@ const PAGE_PATIENCE_MS = 250;
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
 /** Implements `QueueService.bulk`. */
-export async function runBulk(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<BulkReport> {
+export async function runBulk(
+  host: BulkHost,
+  action: BulkAction,
+  filter: BulkFilter,
+  options: BulkOptions,
+  log: Pick<Log, 'warn'>,
+): Promise<BulkReport> {
   checkAction(action, options);
   checkFilter(filter, options.all);
   const plan = await planOf(host, action, filter, options);
   const { dryRun, onProgress, limit, cursor, signal } = options;
   const total = onProgress && !dryRun ? (await walk(plan, { dryRun: true, limit, cursor, signal })).count : undefined;
-  return walk(plan, options, (report) => onProgress?.({ ...report, total: Math.max(total ?? 0, report.count) }));
+  try {
+    const report = await walk(plan, options, (soFar) => onProgress?.({ ...soFar, total: Math.max(total ?? 0, soFar.count) }));
+    if (!dryRun) logWarnings(log, report);
+    return report;
+  } catch (error) {
+    if (error instanceof BulkActionError) logWarnings(log, error.report);
+    throw error;
+  }
 }
 
 /** Implements `QueueService.retryMany`, which processes one page and has no cutoff. */
@@ -44,7 +58,7 @@ export async function retryPage(
   host: BulkHost,
   query: ListQuery,
   log: Pick<Log, 'warn'>,
-): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
+): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] } & WarningCounts> {
   host.assertAccepting();
   const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
   const { rules, context } = await planOf(host, 'retry', {}, {});
@@ -62,7 +76,10 @@ export async function retryPage(
         'queue.whyNotRetry(id) returns the reason for a job',
     );
   }
-  if (failure === undefined) return { ids, nextCursor, ...(page.skipped.length > 0 && { skippedBy }) };
+  const warnings: WarningCounts = {};
+  page.addWarningsTo(warnings);
+  logWarnings(log, warnings);
+  if (failure === undefined) return { ids, nextCursor, ...warnings, ...(page.skipped.length > 0 && { skippedBy }) };
   if (ids.length === 0 && !failure.isUncertain) throw failure.error;
   const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
   throw new OrchdError('outcome_unknown', message, { cause: failure.error });
@@ -137,6 +154,7 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
     const page = new BulkPage(plan, limit - report.count);
     await page.run(jobs, dryRun);
     report.count += page.ids.length;
+    page.addWarningsTo(report);
     onPage?.(page.ids);
     if (page.failure) throw failed(page.failure.error, page.failure.isUncertain);
     report.skipped += page.skipped.length;
@@ -167,6 +185,7 @@ class BulkPage {
   readonly #context: PageContext;
   readonly #visited = new Set<string>();
   readonly #reasons = new Map<string, SkipReason>();
+  readonly #warnings = new Map<string, BulkWarning>();
 
   /** @param limit how many jobs may be changed */
   constructor(
@@ -190,6 +209,14 @@ class BulkPage {
       this.lastId = selected[unreached.length === 0 ? selected.length - 1 : selected.indexOf(unreached[0]!) - 1]?.id;
     } catch (error) {
       this.failure = { error, isUncertain: false };
+    }
+  }
+
+  /** Counts only the jobs in `ids`, because a limit or an error can leave selected jobs unchanged. */
+  addWarningsTo(counts: Mutable<WarningCounts>): void {
+    for (const id of this.ids) {
+      const warning = this.#warnings.get(id);
+      if (warning) counts[warning] = (counts[warning] ?? 0) + 1;
     }
   }
 
@@ -226,6 +253,8 @@ class BulkPage {
     if (!context.states.includes(job.state) || !matchesFilter(job, this.plan)) return false;
     const reason = await rules.skipReason(job, this.#context);
     if (reason !== null) this.#reasons.set(job.id, reason);
+    const warning = reason === null && (await rules.warning?.(job, this.#context));
+    if (warning) this.#warnings.set(job.id, warning);
     return reason === null;
   }
 }
