@@ -62,7 +62,7 @@ describeServices((place) => {
     const { id, finalBooks } = await deadPayout(type);
     await service.post(`/jobs/${id}/retry`);
     await reaches(id, 'dead');
-    expect((await get(id)).error!.message).toContain('{ from: "transfer" }) keeps the earlier steps and forgets "transfer", "alert".');
+    expect((await get(id)).error!.message).toContain('does not undo them: "alert". Call: queue.retry(id, { from: "transfer" })');
     const replies = await Promise.all(['transfer', 'debit'].map((from) => service.post(`/jobs/${id}/retry?from=${from}`)));
     expect(replies.map(({ status }) => status).sort()).toEqual([200, 409]);
     expect(await finalBooks()).toBe(replies[0]!.status === 200 ? 'debit up transfer' : 'debit up debit transfer');

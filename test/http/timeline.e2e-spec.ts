@@ -113,12 +113,14 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     await page.click('#timeline summary');
     expect(await page.innerText('#timeline')).toContain('the end');
     await page.click('#timeline [aria-current] >> text=Run now');
-    await page.locator('text=A retry does not run the step "ship" again').waitFor();
+    await page.locator('text=A plain retry repeats no finished step. It replays the failure of "ship".').waitFor();
+    expect(await page.locator('article button.main').allInnerTexts()).toEqual(['Retry']);
     await page.addScriptTag({ path: AXE });
     expect(await accessibilityMistakes(page)).toEqual([]);
     expect(await show()).toContain(`orchd jobs start-over ${id}`);
     await page.click('text=Start over…');
     expect(await page.innerText('dialog form')).toContain(': "charge", "refund".');
+    expect(await page.innerText('dialog form')).toContain('idempotency keys');
     await page.click('dialog >> text="Start over"');
     await page.locator('#timeline [aria-current] >> text=Send signal…').waitFor();
     expect([page.url().includes(id), complaints]).toEqual([false, []]);

@@ -46,6 +46,7 @@ export { lastFailure, type JobFailure } from './handler/last-failure.js';
 export type { NoRetry } from './saved/no-retry.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './saved/saved-values.js';
 export * from './timeline/timeline-types.js';
+export type { Repair } from './saved/repairs.js';
 export type { Schema, SchemaResult } from './job/schema.js';
 export type { StepKind } from './saved/step-format.js';
 export * from './management/bulk-types.js';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { AcceptedJobDto, AcceptedSignalDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, SavedPageDto } from '@orchd/api';
-import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
+import type { TimelineDto } from '@orchd/api';
 import { repeatedStepsText } from '@orchd/api/display';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
@@ -133,11 +133,15 @@ async function show({ service, answer, isJson }: ClientContext, id: string): Pro
 }
 
 /** A service of version 0.3 has no timeline, but lists the saved values. */
-async function timelineOf(service: ServiceClient, job: string): Promise<readonly TimelineEntryDto[] | undefined> {
+async function timelineOf(service: ServiceClient, job: string): Promise<TimelineDto | undefined> {
   const timeline = await unless(UNSUPPORTED, service.get<TimelineDto>(`${job}/timeline`));
-  if (timeline !== undefined) return timeline.entries;
+  if (timeline !== undefined) return timeline;
   const steps = await unless(UNSUPPORTED, service.get<SavedPageDto>(`${job}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN }));
-  return steps?.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null }));
+  return (
+    steps && {
+      entries: steps.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null })),
+    }
+  );
 }
 
 async function step({ service, answer }: ClientContext, id: string, name: string): Promise<void> {
@@ -175,7 +179,7 @@ async function update({ flags, service, answer, isJson }: ClientContext, id: str
 
 async function startOver({ service, answer, isJson }: ClientContext, id: string, payload: string | undefined): Promise<void> {
   const path = `${pathOf('jobs', id)}/start-over`;
-  const repeated = isJson ? '' : repeatedStepsText((await timelineOf(service, pathOf('jobs', id)).catch(() => [])) ?? []);
+  const repeated = isJson ? '' : repeatedStepsText((await timelineOf(service, pathOf('jobs', id)).catch(() => undefined))?.entries ?? []);
   const { body: copy } = await service.request<AcceptedJobDto>('POST', path, {}, { payload: await readPayload(payload) });
   answer(copy, () => `${plain(copy.id)}\n`);
   if (repeated) report(plain(repeated));

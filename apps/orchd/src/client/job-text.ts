@@ -1,5 +1,5 @@
-import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/display';
+import type { ChildCountsDto, JobDto, ListedJobDto, RepairDto, TimelineDto } from '@orchd/api';
+import { maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/display';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
@@ -48,10 +48,9 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
 }
 
 /** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */
-export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDto[] = []): string {
-  const job = maskJob({ ...unmasked, timeline });
+export function describeJob(unmasked: JobDto, { entries: timeline, repairs = [] }: TimelineDto = { entries: [] }): string {
+  const job = maskJob({ ...unmasked, timeline, repairs });
   const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
-  const locked = lockedFailureText(job);
   const facts: readonly Fact[] = [
     ['id', job.id],
     ['state', job.state],
@@ -66,7 +65,8 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
     ['finished', timestamp(job.finished_at)],
     ['progress', job.progress && `${job.progress.percent}% ${job.progress.note ?? ''}`],
     ['error', job.error && failure(job.error)],
-    ['note', noticeText(job) ?? (locked ? `${locked} Run: orchd jobs start-over ${job.parent ?? job.id}` : null)],
+    ['note', noticeText(job) ?? null],
+    ...job.repairs.map((repair) => ['repair', repairText(job.id, repair)] as const),
     ['copy', job.no_retry?.copy ?? null],
     ...earlierErrors.toReversed().map((error) => ['before', failure(error)] as const),
     ...metaPairs(meta).map((pair) => ['meta', pair] as const),
@@ -76,6 +76,13 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
   ];
   const lines = facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(value)}\n`));
   return lines.join('') + (timeline.length > 0 ? `\n${timelineText(job, job.timeline)}` : '');
+}
+
+function repairText(id: string, { action, from, message }: RepairDto): string {
+  // A name that is masked or escaped for the terminal would not match the step.
+  if (from !== undefined && (from.includes('[secret]') || plain(from) !== from)) return message;
+  const flag = from === undefined ? '' : ` --from-step ${shellWord(from)}`;
+  return `${message} Command: orchd jobs ${action === 'retry' ? 'retry' : 'start-over'} ${shellWord(id)}${flag}`;
 }
 
 function relations({ group, unique, parent, child_counts: children }: JobDto): Fact[] {
@@ -111,4 +118,8 @@ function fromNow(at: number): string {
 
 function failure({ code, message, at, place }: NonNullable<JobDto['error']>): string {
   return `${code}: ${message}, ${timestamp(at)}${place ? `, ${place}` : ''}`;
+}
+
+function shellWord(text: string): string {
+  return /^[\w:/.,+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

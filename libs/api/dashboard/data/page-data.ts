@@ -47,7 +47,7 @@ export interface PageData extends Facts, Omit<QueueListDto, 'queues'> {
   readonly job: OpenJob | string | null;
 }
 
-export interface OpenJob extends JobDto {
+export interface OpenJob extends JobDto, Pick<TimelineDto, 'repairs'> {
   readonly timeline: readonly TimelineEntryDto[];
 }
 
@@ -176,8 +176,8 @@ async function loadActive(): Promise<readonly ListedJobDto[]> {
 
 async function loadJob(id: string): Promise<OpenJob> {
   const path = pathOf('jobs', id);
-  const [job, { entries }] = await Promise.all([call<JobDto>('GET', path), call<TimelineDto>('GET', `${path}/timeline`)]);
-  return maskJob({ ...job, timeline: entries });
+  const [job, { entries, repairs }] = await Promise.all([call<JobDto>('GET', path), call<TimelineDto>('GET', `${path}/timeline`)]);
+  return maskJob({ ...job, timeline: entries, repairs });
 }
 
 /** The job may have been deleted while it was open, or its ID may be mistyped. */

@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, lockedFailureText, noticeText, waitText } from '@orchd/api/display';
+import { escapeControls, noticeText, waitText } from '@orchd/api/display';
 import {
   actionButton,
   bar,
@@ -46,9 +46,9 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
   const verbs = verbsOf(job);
   // The timeline's own button can be far down the panel.
   const wait = job.timeline.find(({ status }) => status === 'waiting');
-  const locked = job.no_retry ? undefined : lockedFailureText(job);
-  const notice = noticeText(job) ?? locked;
-  const offersStartOver = !job.parent && (locked !== undefined || job.no_retry?.reason === 'cleaned_up');
+  const { repairs = [] } = job;
+  const notice = noticeText(job);
+  const offersStartOver = repairs.some(({ action }) => action === 'start_over') || (!job.parent && job.no_retry?.reason === 'cleaned_up');
   const emptied = html`<p><small>It was removed when the job finished.</small></p>`;
   return html`<article class="job" aria-labelledby="job-h">
     <div>
@@ -62,12 +62,13 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
     </div>
     <div class="row">
       ${wait && !verbs.includes('run') ? waitAction(job, wait, data, perform) : nothing}
-      ${offersStartOver ? actionButton('Start over…', () => perform(() => askToStartOver(job)), locked ? 'main' : '') : nothing}
-      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !locked && !job.no_retry ? 'main' : ''))}
+      ${offersStartOver ? actionButton('Start over…', () => perform(() => askToStartOver(job))) : nothing}
+      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !job.no_retry ? 'main' : ''))}
       ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(job))) : nothing}
       ${state === 'dead' && !job.emptied && !job.no_retry && !job.clean_up ? actionButton(BUTTON_LABELS.cancel, () => perform(() => askToCancelDead(job))) : nothing}
       ${button('Copy as curl', () => copy(asCurl(id)))}
     </div>
+    ${repairs.length === 0 ? nothing : section('Repairs', html`${repairs.map(({ message }) => html`<p>${escapeControls(message)}</p>`)}`)}
     ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
     ${timelineSection(job, data, perform)} ${log.length === 0 ? nothing : section('Log', html`<pre>${log.join('\n')}</pre>`)}
     ${section('Payload', job.emptied ? emptied : value(payload))}

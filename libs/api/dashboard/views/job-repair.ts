@@ -1,6 +1,6 @@
 // Repairs that go beyond a plain retry: editing a payload, starting over, cancelling a dead job, and retrying dead parents.
 import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orchd/api';
-import { forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
+import { escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson } from '../components/form.js';
@@ -63,8 +63,11 @@ export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> 
   await offerToRetryParents(retried);
 }
 
-export function askToStartOver({ id, type, timeline }: OpenJob): Promise<void> {
-  const text = `This enqueues a fresh copy of the job, and bulk retries then skip this job. ${repeatedStepsText(timeline)}`;
+export function askToStartOver({ id, type, timeline, repairs }: OpenJob): Promise<void> {
+  const repeated = repairs?.find(({ action }) => action === 'start_over')?.message ?? repeatedStepsText(timeline);
+  const text =
+    'This enqueues a fresh copy of the job, and bulk retries then skip this job. ' +
+    `The payload stays the same, and so do any idempotency keys that are made from it. ${escapeControls(repeated)}`;
   return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
 }
 

@@ -4,7 +4,6 @@ export { STEP_FIELDS, TRACE_ENTRIES } from './hidden-fields.js';
 export {
   forgottenStepsText,
   isCleaningUp,
-  lockedFailureText,
   NO_TIMEOUT_MS,
   noticeText,
   repeatedStepsText,

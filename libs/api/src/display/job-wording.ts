@@ -73,19 +73,6 @@ export function repeatedStepsText(timeline: readonly TimelineEntryDto[]): string
     : `The copy repeats these finished steps if it reaches them: ${names.slice(0, MAX_STEPS_NAMED).join(', ')}${more}.`;
 }
 
-/** Explains why a retry cannot repair a dead job. Returns undefined unless the job has a locked failure. */
-export function lockedFailureText(job: {
-  state: string;
-  parent?: string | null;
-  clean_up?: string;
-  timeline: readonly TimelineEntryDto[];
-}): string | undefined {
-  const step = job.timeline.find(({ locked }) => locked);
-  if (job.state !== 'dead' || job.clean_up || step === undefined) return undefined;
-  const advice = job.parent ? 'Start its parent over' : 'Start the job over';
-  return `A retry does not run the step "${step.name}" again, because the job has already acted on its failure. ${advice} to repeat all steps.`;
-}
-
 /** Describes a retry from a step. The list is never shortened, because any of the steps could be a refund. */
 export function forgottenStepsText(names: readonly string[]): string {
   const list = names.map((name) => `"${escapeControls(maskText(name))}"`).join(', ');

@@ -69,8 +69,13 @@ export function toListedJobDto(job: Job): ListedJobDto {
   };
 }
 
-export function toTimelineDto({ entries }: Timeline, mask: (kind: ValueKind, value: unknown) => unknown, isRedacted: boolean): TimelineDto {
+export function toTimelineDto(
+  { entries, repairs }: Timeline,
+  mask: (kind: ValueKind, value: unknown) => unknown,
+  isRedacted: boolean,
+): TimelineDto {
   return {
+    ...(repairs && { repairs }),
     entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
       ...entry,
       value: mask(entry.kind === 'signal' ? 'payload' : 'step', entry.value),

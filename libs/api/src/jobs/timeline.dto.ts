@@ -6,6 +6,21 @@ import type { ChildCountsDto } from './job.dto.js';
 export interface TimelineDto {
   /** Ordered by their start. Steps that were saved without times follow the first attempt. */
   readonly entries: readonly TimelineEntryDto[];
+  /** Present for a dead job with a `locked` failure. The order is not a recommendation. */
+  readonly repairs?: readonly RepairDto[];
+}
+
+/** One way to run a dead job again. */
+export interface RepairDto {
+  readonly action: 'retry' | 'start_over';
+  /** The call to retry from. A plain retry has none. */
+  readonly from?: string;
+  /** The finished steps that run again if the job reaches them. Starting over also repeats `ctx.children` calls and the `cursor`. */
+  readonly repeats: readonly string[];
+  /** The finished steps of a clean-up that followed `from`. They are neither repeated nor undone. */
+  readonly keeps?: readonly string[];
+  /** Describes the repair in one line. The wording can change between versions. */
+  readonly message: string;
 }
 
 /** What a retry from a step would do. */

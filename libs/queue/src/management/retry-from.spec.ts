@@ -38,7 +38,7 @@ async function deadPayout(failures = 1, options: HandlerOptions = {}, after?: (c
 it('finishes a job by following its error, and no longer shows the forgotten steps', async () => {
   await deadPayout();
   const { message } = (await retried()).error!;
-  expect(message).toContain('forgets "transfer", "alert ☃".');
+  expect(message).toContain('does not undo them: "alert ☃". Call: queue.retry(id, { from: "transfer" })');
   const from = /from: "(\w+)"/.exec(message)![1];
   expect(await retried(from)).toMatchObject({ state: 'done', log: expect.arrayContaining([expect.stringContaining('forgot "transfer"')]) });
   await expect(retry(from)).rejects.toMatchObject({ code: 'not_dead' });

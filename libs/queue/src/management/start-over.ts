@@ -1,11 +1,10 @@
 // "Start over" enqueues a copy of a dead or cancelled job. Unlike a retry, the copy has no saved steps, children or signals.
-import { hasCode, jobIsEmptied, OrchdError } from '@orchd/storage/core';
+import { hasCode, OrchdError } from '@orchd/storage/core';
 import type { EnqueueOutcome, JobGroup, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import { awaitedMark } from '../saved/reserved.js';
-import { firstSaved } from '../saved/saved-values.js';
-import { idPrefix } from '../saved/child-ids.js';
+import { assertCopyable } from '../saved/copyable.js';
 import { copyKey, markTree } from '../saved/no-retry.js';
 
 /** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result and any new group. */
@@ -24,37 +23,6 @@ export async function startOver(storage: StorageAdapter, id: string, payload: un
     return job;
   });
   return outcome!;
-}
-
-async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<void> {
-  const { id, state, parent } = job;
-  if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
-  if (job.emptied) throw jobIsEmptied(id);
-  if (state === 'dead' && job.cleanUp) {
-    throw new OrchdError(
-      'conflict',
-      `job ${id} died during its clean-up. Retry it to finish the clean-up, or undo its work yourself and delete it`,
-    );
-  }
-  if (parent !== undefined && (await storage.get(parent)) !== null) {
-    const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;
-    throw new OrchdError('conflict', message);
-  }
-  if (job.children !== undefined && (await wasEnqueuedWithChildren(storage, job))) {
-    throw new OrchdError('conflict', `job ${id} was enqueued with its children, which a copy would lack. Retry it, or enqueue it again`);
-  }
-}
-
-/** The ids from `ctx.children` share a prefix, so any other id sorts either first or after that range. */
-async function wasEnqueuedWithChildren(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
-  const prefix = idPrefix(job, null);
-  for (const kind of ['open', 'outcomes'] as const) {
-    for (const cursor of ['', `${prefix}z`]) {
-      const child = await firstSaved(storage, job.id, { of: kind, cursor });
-      if (child !== undefined && !child.name.startsWith(prefix)) return true;
-    }
-  }
-  return false;
 }
 
 async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: string, fingerprint: string): Promise<EnqueueOutcome> {

@@ -1,9 +1,12 @@
 import type { ChildCounts, GroupHoldReason, JobState } from '@orchd/storage/core';
+import type { Repair } from '../saved/repairs.js';
 
 /** What happened to a job, as returned by `QueueService.timeline`. */
 export interface Timeline {
   /** Ordered by their start. Steps that were saved without times follow the first attempt, ordered by kind and name. */
   readonly entries: readonly TimelineEntry[];
+  /** Present for a dead job with a `locked` failure. The order is not a recommendation. */
+  readonly repairs?: readonly Repair[];
 }
 
 /**

@@ -6,6 +6,7 @@ import { readRunningSteps } from '../fleet/process.js';
 import { isCancellation } from '../handler/last-failure.js';
 import { toBriefJob } from '../job/job.js';
 import { withFailure } from '../saved/final-failure.js';
+import { listRepairs } from '../saved/repairs.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
 import { readSaved, StepEntries, type Saved } from './step-entries.js';
@@ -70,7 +71,11 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   // The sort is stable, so entries of the same millisecond keep the order above.
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
   const position = ({ startedAt, finishedAt }: TimelineEntry): number => startedAt ?? finishedAt ?? untimed;
-  return { entries: [...entries.sort((a, b) => position(a) - position(b)), ...cleanUpEntries(job)] };
+  const hasRepairs = job.state === 'dead' && !job.emptied && steps.some(({ locked }) => locked);
+  return {
+    entries: [...entries.sort((a, b) => position(a) - position(b)), ...cleanUpEntries(job)],
+    ...(hasRepairs && { repairs: await listRepairs(storage, job) }),
+  };
 }
 
 /** The time of the cancellation is not stored, so the entry has no start. */

@@ -21,6 +21,7 @@ import { stringify } from '../../job/json-text.js';
 import { stepFailureLine } from '../../handler/last-failure.js';
 import { readFailure, type FinalFailure } from '../../saved/final-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
+import { listRepairs, repairLine } from '../../saved/repairs.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { retryLine } from '../../saved/retry-line.js';
 import { firstSaved } from '../../saved/saved-values.js';
@@ -35,7 +36,7 @@ import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, Wa
 import { asCleanUp } from '../settle/cancel-on-failure.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
-import { forgetSteps, retryAdvice } from './forget-steps.js';
+import { forgetSteps } from './forget-steps.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
 import { stopDescendants } from './stop-descendants.js';
 
@@ -65,8 +66,10 @@ export class DurableCallHandler {
     blameStep: async (delivery, { name }) => {
       delivery.times.culprit = name;
     },
-    noteReplay: async (delivery, { note, step }) => {
-      delivery.replayNote = note + (step === undefined ? '' : await retryAdvice(this.storage, delivery.job, step));
+    noteReplay: async (delivery, { note }) => {
+      // A failed read must not replace the handler's error, and the timeline has the list too.
+      const repairs = await listRepairs(this.storage, { ...delivery.job, state: 'dead' }).catch(() => []);
+      delivery.replayNote = [note, ...repairs.map(repairLine)].join('\n');
     },
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));

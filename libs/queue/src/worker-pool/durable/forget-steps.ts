@@ -4,9 +4,8 @@ import { RETRY_FROM_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import { setTimeout } from '../../real-timers.js';
-import { readNoRetry } from '../../saved/no-retry.js';
 import { RESERVED } from '../../saved/reserved.js';
-import { findFailure, planRetry, readCalls, readLastRetry, sendRetryRequest } from '../../saved/retry-from.js';
+import { findFailure, readCalls, readLastRetry, sendRetryRequest } from '../../saved/retry-from.js';
 import type { RetryPlan, RetryRequest } from '../../saved/retry-from.js';
 import { firstSaved } from '../../saved/saved-values.js';
 import { FORGOTTEN, forgottenText, stepKey, stepText } from '../../saved/step-format.js';
@@ -55,20 +54,6 @@ export async function forgetSteps(storage: StorageAdapter, delivery: Delivery, f
   }
   await storage.save(job, RESERVED.forgot, String(retry.epoch));
   return true;
-}
-
-/** Resolves with a further line for the job's error, or with an empty string if a retry from the step would be rejected or is unsafe. */
-export async function retryAdvice(storage: StorageAdapter, job: JobRecord, from: string): Promise<string> {
-  try {
-    const plan = await planRetry(storage, job, from);
-    if ((await readNoRetry(storage, job, null)).length > 0) return '';
-    return (
-      `\nAlternatively, queue.retry(id, { from: ${stringify(from)} }) keeps the earlier steps and forgets ${listNames(plan)}. ` +
-      'Use it only if none of those has undone an earlier step.'
-    );
-  } catch {
-    return '';
-  }
 }
 
 async function awaitPlan(

@@ -110,10 +110,10 @@ describe('The stored error of a retried job', () => {
     const first = (await w.finish()).error!.message;
     await w.f.queue.bulk('retry', { parent: w.id });
     await until(async () => (await w.f.queue.list({ type: 'child' })).jobs.every(({ state }) => state === 'done'), 'the retried child');
-    const [line, note] = (await retried()).error!.message.split('\n');
+    const [line, note, ...repairs] = (await retried()).error!.message.split('\n');
     expect([line, seen.size]).toEqual([first, 1]);
     expect(note).toContain(`${subject} was only replayed`);
-    expect(note).toContain('start the job over');
+    expect(repairs.at(-1)).toMatch(/^Starting over repeats .*"alert"\. Call: queue\.startOver\(id\)$/);
     w.id = (await w.f.queue.startOver(w.id)).id;
     expect((await w.finish()).state).toBe('done');
   });

@@ -15,11 +15,6 @@ import type { StepLog } from './step-log.js';
 const WRITES_AT_ONCE = 250;
 const READ: Call = { kind: 'children', name: 'outcomes', number: 0, depth: 0, failuresBefore: 0 };
 
-interface Replayed {
-  readonly subject: string;
-  readonly step?: string;
-}
-
 /** One pass of the handler over the outcomes of some children. */
 export interface Reading {
   /** Whether an earlier delivery has moved on after seeing a child that was not done. */
@@ -44,7 +39,7 @@ export class History {
   /** How often the handler has read the outcomes of each `ctx.children` call. */
   readonly #readings = new Map<string | null, number>();
   /** Describes the last failure that the handler has received, if it was replayed in spite of a retry. */
-  #lastReplayed: Replayed | undefined;
+  #lastReplayed: string | undefined;
   readonly #uncommitted: (() => Promise<unknown>)[] = [];
   #committing: Promise<unknown> | undefined;
 
@@ -98,22 +93,16 @@ export class History {
   }
 
   /** Returns a note for the error of a retried job that has received an old failure again. The handler's own error may be unrelated to it. */
-  replayNote(thrown: unknown): { note: string; step?: string } | undefined {
+  replayNote(thrown: unknown): string | undefined {
     const step = this.failedStep(thrown);
     const replayed = step === undefined ? this.#lastReplayed : this.#replayedStep(step);
-    // A job cannot be started over during its clean-up.
-    if (replayed === undefined || this.log.inCleanUp) return undefined;
-    const target = this.job.parent === undefined ? 'the job' : 'its top-level parent';
-    const note =
-      `The ${replayed.subject} was only replayed. A retry cannot change it, because the job has already acted on it. If it caused this error, ` +
-      `start ${target} over (queue.startOver), unless that has been done. Starting over repeats all steps and children in a new job.`;
-    return { note, step: replayed.step };
+    return replayed && `The ${replayed} was only replayed, because the job has already acted on it.`;
   }
 
-  #replayedStep(name: string): Replayed | undefined {
+  #replayedStep(name: string): string | undefined {
     const state = this.log.value<SavedAttempts>('attempts', name);
     const isReplayed = state?.locked && wasRetriedSince(state, this.job, this.log.reserved.get(RESERVED.retried));
-    return isReplayed ? { subject: `failure of step '${name}'`, step: name } : undefined;
+    return isReplayed ? `failure of step '${name}'` : undefined;
   }
 
   /**
@@ -149,8 +138,7 @@ export class History {
       if (!isReplayed) return current;
       this.scheduler.noteFailure();
       const wasRetried = log.reserved.has(RESERVED.retried) || current.state === 'done';
-      this.#lastReplayed =
-        saved !== undefined && wasRetried ? { subject: `earlier outcome of child ${id} (now ${current.state})` } : undefined;
+      this.#lastReplayed = saved !== undefined && wasRetried ? `earlier outcome of child ${id} (now ${current.state})` : undefined;
       if (saved !== undefined) {
         const seen = seenChild.read(saved);
         // The result of a clean-up is stored separately, and does not change.

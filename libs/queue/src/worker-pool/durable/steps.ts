@@ -61,7 +61,7 @@ export class Steps {
     const thrower = causesOf(thrown).flatMap((cause) => this.#throwers.get(cause) ?? [])[0];
     if (thrower !== undefined) void handled(this.port.call('blameStep', { name: thrower }));
     const note = this.history.replayNote(thrown);
-    if (note !== undefined) await this.port.call('noteReplay', note);
+    if (note !== undefined) await this.port.call('noteReplay', { note });
     const name = this.history.failedStep(thrown);
     if (name === undefined || (outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return this.history.plainFailures.unwind(thrown);
     const state = this.log.value<SavedAttempts>('attempts', name)!;

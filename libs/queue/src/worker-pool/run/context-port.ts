@@ -92,8 +92,8 @@ export interface DurableCalls {
   leaveStep: { argument: { name: string }; result: void };
   /** Reports that the error of this step has left the handler. */
   blameStep: { argument: { name: string }; result: void };
-  /** Adds a line to the stored error, if this delivery makes the job dead. `step` is the step whose failure was replayed. */
-  noteReplay: { argument: { note: string; step?: string }; result: void };
+  /** Adds the note and the list of repairs to the stored error, if this delivery makes the job dead. */
+  noteReplay: { argument: { note: string }; result: void };
   readStep: { argument: { key: string }; result: { text: string | null } };
   saveStep: { argument: { key: string; text: string; transaction?: AnyTransaction; place?: StepPlace }; result: void };
   /** Reports the failure, and decides whether and when the step runs again. The caller saves the result. */

@@ -1,0 +1,14 @@
+import type { JobDto } from '@orchd/api';
+import { describeJob } from './job-text.js';
+
+const JOB = { id: 'j1', state: 'dead', queue: 'default', type: 'payout', payload: null, error: null, progress: null };
+const TIMES = { created_at: 0, run_at: 0, started_at: 0, finished_at: 0 };
+
+it.each([
+  ["Ann's $fee", `"Ann's $fee". Command: orchd jobs retry j1 --from-step 'Ann'\\''s $fee'`],
+  ['get /?token=hunter2', '"get /?token=[secret]".'],
+  ['a\nb', '"a\\nb".'],
+])('shows the command of a repair only if it can quote the step exactly (%j)', (from, line) => {
+  const repairs = [{ action: 'retry', from, repeats: [], message: `${JSON.stringify(from)}.` }] as const;
+  expect(describeJob({ ...JOB, ...TIMES } as JobDto, { entries: [], repairs })).toContain(`\nrepair    ${line}\n`);
+});

@@ -1,0 +1,35 @@
+import { jobIsEmptied, OrchdError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { idPrefix } from './child-ids.js';
+import { firstSaved } from './saved-values.js';
+
+/** Rejects with the reason if the job cannot be started over. */
+export async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<void> {
+  const { id, state, parent } = job;
+  if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
+  if (job.emptied) throw jobIsEmptied(id);
+  if (state === 'dead' && job.cleanUp) {
+    throw new OrchdError(
+      'conflict',
+      `job ${id} died during its clean-up. Retry it to finish the clean-up, or undo its work yourself and delete it`,
+    );
+  }
+  if (parent !== undefined && (await storage.get(parent)) !== null) {
+    const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;
+    throw new OrchdError('conflict', message);
+  }
+  if (job.children !== undefined && (await wasEnqueuedWithChildren(storage, job))) {
+    throw new OrchdError('conflict', `job ${id} was enqueued with its children, which a copy would lack. Retry it, or enqueue it again`);
+  }
+}
+
+/** The ids from `ctx.children` share a prefix, so any other id sorts either first or after that range. */
+async function wasEnqueuedWithChildren(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
+  const prefix = idPrefix(job, null);
+  for (const kind of ['open', 'outcomes'] as const) {
+    for (const cursor of ['', `${prefix}z`]) {
+      const child = await firstSaved(storage, job.id, { of: kind, cursor });
+      if (child !== undefined && !child.name.startsWith(prefix)) return true;
+    }
+  }
+  return false;
+}
