@@ -36,6 +36,16 @@ export async function handle(job, ctx) {
   await ctx.waitForSignal('approval');
 }`;
 
+const CAMPAIGN = `
+export const type = 'campaign', options = { onCancel, steps: { maxAttempts: 1 } };
+const fail = () => { throw new Error('503'); };
+export async function handle(job, ctx) {
+  await ctx.children('mails', { [Symbol.asyncIterator]: fail }).catch(() => ctx.step('alert', () => null).then(fail));
+}
+function onCancel(job, ctx) {
+  return ctx.step('refund', fail).catch((error) => ctx.step('voucher', () => null).then(() => Promise.reject(error)));
+}`;
+
 describeWith([CHROMIUM], "a job's timeline", () => {
   const orchd = new ServiceFixture('file');
   const { open } = new BrowserFixture();
@@ -47,6 +57,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     writeFileSync(join(handlers, 'document.mjs'), HANDLER);
     writeFileSync(join(handlers, 'order.mjs'), ORDER);
     writeFileSync(join(handlers, 'booking.mjs'), BOOKING);
+    writeFileSync(join(handlers, 'campaign.mjs'), CAMPAIGN);
     service = await orchd.start({ flags: ['--handlers', handlers] });
     jobs = new JobClient(service);
   });
@@ -140,6 +151,20 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     await page.locator('#timeline [aria-current]', { hasText: 'attempt 1 of 2 failed' }).waitFor();
     expect(await page.innerText('#timeline')).not.toMatch(/refund|orchd:retry/);
     expect(complaints).toEqual([]);
+  });
+
+  it('offers a retry from a failed fan-out, and from only the failed step of a clean-up', async () => {
+    const id = await jobs.accepted({ type: 'campaign', max_attempts: 1 });
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    const rows = page.locator('#timeline li', { hasText: 'Retry from here…' });
+    await rows.filter({ hasText: 'mails' }).getByRole('button').click();
+    expect(await page.innerText('dialog form')).toContain(': "mails", "alert".');
+    expect(await rows.locator('.what b').allInnerTexts()).toEqual(['mails', 'alert']);
+    await page.keyboard.press('Escape');
+    await service.post(`/jobs/${id}/cancel?dead=true`);
+    await rows.filter({ hasText: 'refund' }).getByRole('button').click();
+    expect(await page.innerText('dialog form')).toMatch(/only the failure of "refund".*: "voucher"\./);
+    expect([await rows.count(), complaints]).toEqual([1, []]);
   });
 
   it('shows a clean-up in the list and the panel, and offers no retry after force', async () => {

@@ -15,7 +15,7 @@ export async function previewRetry(
 ): Promise<void> {
   const path = pathOf('jobs', id);
   const preview = await service.get<RetryPreviewDto>(`${path}/retry`, { from: flags.fromStep });
-  const text = plain(`${noticeText(await service.get<JobDto>(path)) ?? ''} ${forgottenStepsText(preview.forgets)}`.trim());
+  const text = plain(`${noticeText(await service.get<JobDto>(path)) ?? ''} ${forgottenStepsText(preview.forgets, preview.keeps)}`.trim());
   if (flags.dryRun) return answer(preview, () => `${text}\n`);
   report(text);
   if (!flags.yes && !(await confirm('Retry the job?'))) throw new CommandError(EXIT.incomplete, 'aborted; nothing was changed');

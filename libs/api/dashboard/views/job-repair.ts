@@ -47,11 +47,11 @@ export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
 
 export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> {
   const path = `${pathOf('jobs', job.id)}/retry`;
-  const { forgets } = await call<RetryPreviewDto>('GET', path, { from });
+  const { forgets, keeps } = await call<RetryPreviewDto>('GET', path, { from });
   const retried: string[] = [];
   await openForm({
     title: `Retry ${job.type} from a step`,
-    text: `${noticeText(job) ?? ''} ${forgottenStepsText(forgets)}`,
+    text: `${noticeText(job) ?? ''} ${forgottenStepsText(forgets, keeps)}`,
     fields: [],
     submitLabel: 'Forget and retry',
     async submit() {

@@ -96,12 +96,14 @@ function toneOf({ kind, status, children, error }: TimelineEntryDto): string {
 }
 
 /** The last row of each step, unless the timeline already shows that a retry from that step would be rejected. */
-function retryableSteps({ state, clean_up: cleanUp, no_retry: noRetry, timeline }: OpenJob): Set<TimelineEntryDto> {
-  if (state !== 'dead' || cleanUp || noRetry?.copy || timeline.some(({ kind }) => kind === 'cursor')) return new Set();
+function retryableSteps({ state, clean_up: cleanUp, no_retry: noRetry, timeline, repairs }: OpenJob): Set<TimelineEntryDto> {
+  // The rows do not show whether a failed fan-out can be resumed, or which steps belong to a clean-up.
+  const offered = timeline.filter(({ name, locked }) => locked && repairs?.some(({ from }) => from === name));
+  if (state !== 'dead' || cleanUp || noRetry?.copy || timeline.some(({ kind }) => kind === 'cursor')) return new Set(offered);
   const steps = timeline
     .slice(timeline.findLastIndex(({ kind }) => kind === 'children' || kind === 'signal') + 1)
     .filter(({ kind, name }) => kind === 'step' && !name!.startsWith('ctx.version('));
-  return new Set(new Map(steps.map((step) => [step.name, step])).values());
+  return new Set(new Map([...offered, ...steps].map((step) => [step.name, step])).values());
 }
 
 function deadlineVerb({ kind }: TimelineEntryDto): string {

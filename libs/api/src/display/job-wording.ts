@@ -74,7 +74,10 @@ export function repeatedStepsText(timeline: readonly TimelineEntryDto[]): string
 }
 
 /** Describes a retry from a step. The list is never shortened, because any of the steps could be a refund. */
-export function forgottenStepsText(names: readonly string[]): string {
-  const list = names.map((name) => `"${escapeControls(maskText(name))}"`).join(', ');
-  return `The job forgets these steps, and repeats them if it reaches them: ${list}. Their effects remain, so continue only if none of them has undone an earlier step.`;
+export function forgottenStepsText(forgets: readonly string[], keeps?: readonly string[]): string {
+  const list = (names: readonly string[]): string => names.map((name) => `"${escapeControls(maskText(name))}"`).join(', ');
+  if (keeps === undefined)
+    return `The job forgets these steps, and repeats them if it reaches them: ${list(forgets)}. It does not undo their effects.`;
+  const kept = keeps.length === 0 ? '' : ` It keeps these finished steps that followed, and does not undo them: ${list(keeps)}.`;
+  return `The clean-up forgets only the failure of ${list(forgets)}, and repeats no finished step.${kept}`;
 }

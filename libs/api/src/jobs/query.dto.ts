@@ -227,7 +227,7 @@ export class SavedQueryDto {
 
 /** The query parameters of `POST /jobs/:id/retry`. */
 export class RetryJobQueryDto {
-  /** Makes a dead job forget this step and all later ones, so that they can run again. */
+  /** Makes a dead job forget this step and all later ones, so that they can run again. A clean-up forgets only this step's failure. */
   @Length(1, LIMITS.key)
   readonly from?: string;
 }

@@ -27,6 +27,8 @@ export interface RepairDto {
 export interface RetryPreviewDto {
   /** The names of the steps and sleeps that the job would forget, in the order in which they started. */
   readonly forgets: readonly string[];
+  /** Present for a clean-up. These finished steps followed the failed one, and are neither repeated nor undone. */
+  readonly keeps?: readonly string[];
 }
 
 /** One row of a timeline. Timestamps are in epoch ms. */
