@@ -17,13 +17,15 @@ export interface Action {
 export interface Scenario extends Program {
   readonly actions: readonly Action[];
   readonly hasOnCancel?: boolean;
+  /** Whether the clean-up has an earlier step, and reports the failure of its main step in a third one. */
+  readonly hasUndoAlert?: boolean;
   /** Whether enough jobs of the same type succeed to make one death rare. */
   readonly hasHealthyJobs?: boolean;
   /** Whether the metrics are read after the last action. They are cached, so a second scrape would depend on real time. */
   readonly isScraped?: boolean;
 }
 
-const FLAGS = ['hasAttempts', 'hasOnCancel', 'hasHealthyJobs', 'isScraped'] as const;
+const FLAGS = ['hasAttempts', 'hasOnCancel', 'hasUndoAlert', 'hasHealthyJobs', 'isScraped'] as const;
 
 const FAILING: Block = [
   { id: 'first', kind: 'fanOut', rows: 1 },
@@ -61,6 +63,7 @@ export function generateScenario(random: SeededRandom, release: Release): Scenar
     actions: isScraped ? actions.slice(0, random.between(1, actions.length)) : actions,
     hasAttempts: chance(0.6),
     hasOnCancel: chance(0.4),
+    hasUndoAlert: chance(0.5),
     hasHealthyJobs: isScraped && chance(0.6),
     isScraped,
   };

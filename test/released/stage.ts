@@ -1,6 +1,6 @@
 // Runs a scenario on one version. With one worker and a manual clock, it repeats exactly.
 import { setImmediate } from 'node:timers/promises';
-import type { Job, WorkflowContext } from 'orchd';
+import type { Job, Repair, WorkflowContext } from 'orchd';
 import type { TestQueue } from 'orchd/testing';
 import { interpreter } from '../workflows/interpreter.mjs';
 import { statementsOf } from '../workflows/program.js';
@@ -22,6 +22,8 @@ const log = { debug: () => undefined, warn: () => undefined, error: () => undefi
 const nameOf = ({ payload }: Job): string => (payload as { name: string }).name;
 
 export class Stage {
+  /** What all handlers have reported, in order. A child's success has the id `CALL/ROW`. */
+  readonly ledger: RunEvent[] = [];
   /** The job that the operator acts on. After starting over, it is the copy. */
   #id = 'order';
   #copies = 0;
@@ -123,13 +125,18 @@ export class Stage {
   }
 
   #payload(name: string): object {
-    const { body, hasAttempts, undo } = this.scenario;
-    return { name, body, hasAttempts, undo, childQueue: QUEUE };
+    const { body, hasAttempts, hasUndoAlert, undo } = this.scenario;
+    return { name, body, hasAttempts, hasUndoAlert, undo, childQueue: QUEUE };
   }
 
   async #signal(mode: 'early' | 'late'): Promise<void> {
     for (const each of statementsOf(this.scenario.body))
       if (each.kind === 'signal' && each.mode === mode) await this.#queue.signal(this.#id, each.id);
+  }
+
+  /** Resolves with the repairs of the job that the operator acts on. */
+  async repairs(): Promise<readonly Repair[]> {
+    return (await this.#queue.timeline(this.#id))!.repairs ?? [];
   }
 
   /** Returns what a program can observe of each job, without wording and times. */
@@ -172,6 +179,7 @@ export class Stage {
     if (row === 1) await ctx.step('prepare', () => reports.push({ epoch: ctx.epoch, kind: 'succeeded', id: 'prepare' }));
     if (mode === 'broken' && this.#isDown) throw new Error('down');
     reports.push({ epoch: ctx.epoch, kind: 'succeeded' });
+    this.ledger.push({ epoch: ctx.epoch, kind: 'succeeded', id: nameOf(job).replace(/.*?\//, '') });
     return row;
   }
 
@@ -180,6 +188,7 @@ export class Stage {
     const { kind, id, value } = event;
     const { reports } = this.#recordOf(job);
     reports.push(event);
+    this.ledger.push(event);
     const idsOf = (wanted: string): unknown[] => reports.filter((each) => each.kind === wanted).map((each) => each.id);
     if (kind === 'entered' || kind === 'cleaning') return { passed: idsOf('received'), succeeded: idsOf('succeeded') };
     const calls = idsOf(kind).filter((each) => each === id).length;
@@ -188,7 +197,7 @@ export class Stage {
     if (kind === 'read' && value !== 'always') return calls !== (value === 'first' ? 1 : 2);
     const statement = statementsOf(this.scenario.body).find((each) => each.id === id);
     if (statement?.kind === 'step' && statement.mode !== 'broken') return statement.mode !== 'flaky' || calls > 1;
-    // The step that `ctx.version` guards always works. The outage affects all other calls, including the clean-up's step.
-    return id?.endsWith('-new') === true || !this.#isDown;
+    // The interpreter's auxiliary steps have a hyphen, and always work. The outage affects all other calls.
+    return id?.includes('-') === true || !this.#isDown;
   }
 }

@@ -132,7 +132,11 @@ async function onCancel({ payload }, ctx, report) {
   const { succeeded } = await report('cleaning');
   for (const id of succeeded) void report('stepValue', id, await ctx.stepValue(id));
   if (payload.undo && !(await report('read', 'before-undo', 'first'))) throw new Error('the read of the clean-up failed');
-  await step(ctx, report, 'undo');
+  if (payload.hasUndoAlert) await step(ctx, report, 'undo-first');
+  await step(ctx, report, 'undo').catch(async (error) => {
+    if (payload.hasUndoAlert) await step(ctx, report, 'undo-alert');
+    throw error;
+  });
   await ctx.sleep('after-undo', WAIT_MS);
   await report('cleaned');
 }

@@ -16,6 +16,7 @@ export const STEP_ATTEMPTS = 2;
 const TIMEOUT_MS = 200_000;
 const BUSY_MS = 400;
 const LEASE_MS = 3_600_000;
+const SILENT = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const CALLS = new Set<unknown>('enqueue extend ack nack release requeue save saved signal signals get'.split(' '));
 
 /** A point is the start of a step, or a request or response of the worker's storage. */
@@ -70,7 +71,7 @@ export class Run {
   ) {
     this.#random = new SeededRandom(plan[0]?.point ?? 0);
     this.#storage = site.storage ?? new MemoryStorageAdapter({ clock: this.#clock, random: () => 0 });
-    this.#queue = new QueueService(this.#storage, new HandlerRegistry(), {}, null);
+    this.#queue = new QueueService(this.#storage, new HandlerRegistry(), { log: SILENT }, null);
   }
 
   async play(): Promise<this> {

@@ -19,6 +19,8 @@ export interface RepairDto {
   readonly repeats: readonly string[];
   /** The finished steps of a clean-up that followed `from`. They are neither repeated nor undone. */
   readonly keeps?: readonly string[];
+  /** For starting over, how many children the job has. This includes those of concurrent calls that never waited, which `repeats` lacks. */
+  readonly children?: number;
   /** Describes the repair in one line. The wording can change between versions. */
   readonly message: string;
 }

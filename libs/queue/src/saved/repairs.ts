@@ -20,6 +20,8 @@ export interface Repair {
   readonly repeats: readonly string[];
   /** The finished steps of a clean-up that followed `from`. They are neither repeated nor undone. */
   readonly keeps?: readonly string[];
+  /** For starting over, how many children the job has. This includes those of concurrent calls that never waited, which `repeats` lacks. */
+  readonly children?: number;
   /** Describes the repair in one line. The wording can change between versions. */
   readonly message: string;
 }
@@ -53,11 +55,18 @@ export async function listRepairs(storage: StorageAdapter, job: JobRecord): Prom
     });
   }
 
+  if (!(await assertCopyable(storage, job).then(() => true, ignoreRejection))) return repairs;
   // Even a `ctx.children` call that has failed may have enqueued some of its children.
   const work = calls.filter(({ kind }) => kind === 'step' || kind === 'children' || kind === 'cursor').map(({ name }) => name);
-  if (await assertCopyable(storage, job).then(() => true, ignoreRejection))
-    repairs.push({ action: 'start_over', repeats: work, message: repeatsText('Starting over', work) });
-  return repairs;
+  return [...repairs, startOver(job, work)];
+}
+
+/** A concurrent `ctx.children` call saves its name only when it waits, so the children are also counted. */
+function startOver({ children: counts }: JobRecord, repeats: readonly string[]): Repair {
+  const repair = { action: 'start_over', repeats, message: repeatsText('Starting over', repeats) } as const;
+  const children = counts ? counts.open + counts.done + counts.dead + counts.cancelled : 0;
+  if (children === 0) return repair;
+  return { ...repair, children, message: `${repair.message} It can also repeat ${children === 1 ? '1 child' : `${children} children`}.` };
 }
 
 /** A line of a job's error. The call comes last, so that a truncated error never shows it with an incomplete list. */

@@ -52,6 +52,12 @@ it('omits a retry that would be rejected, and counts a fan-out as finished work'
   expect(await offered()).toEqual(['retry: ', 'start_over: debit,alert,mails']);
 });
 
+it('counts the children of a concurrent call that has not waited', async () => {
+  w.f.registry.register('child', () => undefined);
+  await die((ctx) => Promise.all([ctx.children('mails', [{ type: 'child' }, { type: 'child' }]), payout(ctx)]));
+  expect((await repairs())!.at(-1)).toMatchObject({ children: 2, message: expect.stringContaining('It can also repeat 2 children.') });
+});
+
 it("lists the repairs of a clean-up in the job's error, but only after a replay", async () => {
   await w.start((ctx) => step(ctx, 'ship', 1), { ...ONCE, cancelOnFailure: true, onCancel: (_job, ctx) => payout(ctx) });
   const first = (await w.finish()).error!.message;
