@@ -36,6 +36,19 @@ describe('stopping a child after a timeout', () => {
     await queue.drain({ delayed: true });
     expect(calls).toEqual(expected);
   });
+
+  it('does not fall back if an operator deletes the middle job, whose child continues', async () => {
+    const calls: string[] = [];
+    const section = guide.section('Stopping a child after a timeout');
+    const { handlers } = await section.block<{ handlers: [] }>(0, { orchd }, { shipByPost: () => void calls.push('post') });
+    const book = orchd.defineJob('courier.book').handler((_job, ctx) => ctx.sleep('queueing', 1000).then(() => calls.push('courier')));
+    queue = await createTestQueue({ handlers: [...handlers, book], log });
+    await queue.enqueue({ type: 'order.ship', payload: '7', maxAttempts: 1 });
+    await queue.drain();
+    await queue.delete(queue.enqueued('courier.try')[0]!.id);
+    expect(await queue.drain({ delayed: true })).toMatchObject({ dead: 1 });
+    expect(calls).toEqual(['courier']);
+  });
 });
 
 it.each([

@@ -120,7 +120,8 @@ async function applyToAll(
     // A service of version 0.3.0 reports no reasons.
     const why = skippedBy.map((one) => `${count(one.count)} ${plain(one.description)}`).join(', ');
     if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')}${why && `: ${why}`}`);
-    if (reasons.has('started_over') || reasons.has('parent_acted')) report('--force retries those whose work was started over or given up');
+    if (reasons.has('started_over') || reasons.has('parent_acted'))
+      report('--force also retries jobs whose work a copy may have done, or a parent may have undone');
     if (plan.count === 0 && action.defaultState && !selection.state) {
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }

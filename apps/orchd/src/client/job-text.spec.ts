@@ -6,6 +6,7 @@ const TIMES = { created_at: 0, run_at: 0, started_at: 0, finished_at: 0 };
 
 it.each([
   ["Ann's $fee", `"Ann's $fee". Command: orchd jobs retry j1 --from-step 'Ann'\\''s $fee'`],
+  ['--fee', '"--fee". Command: orchd jobs retry j1 --from-step=--fee'],
   ['get /?token=hunter2', '"get /?token=[secret]".'],
   ['a\nb', '"a\\nb".'],
 ])('shows the command of a repair only if it can quote the step exactly (%j)', (from, line) => {

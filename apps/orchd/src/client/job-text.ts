@@ -81,7 +81,7 @@ export function describeJob(unmasked: JobDto, { entries: timeline, repairs = [] 
 function repairText(id: string, { action, from, message }: RepairDto): string {
   // A name that is masked or escaped for the terminal would not match the step.
   if (from !== undefined && (from.includes('[secret]') || plain(from) !== from)) return message;
-  const flag = from === undefined ? '' : ` --from-step ${shellWord(from)}`;
+  const flag = from === undefined ? '' : ` --from-step${from.startsWith('-') ? '=' : ' '}${shellWord(from)}`;
   return `${message} Command: orchd jobs ${action === 'retry' ? 'retry' : 'start-over'} ${shellWord(id)}${flag}`;
 }
 

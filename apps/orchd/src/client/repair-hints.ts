@@ -27,6 +27,8 @@ export async function hintAtSavedWork(service: ServiceClient, { id, state }: Job
   ]);
   if (!job?.child_counts && !steps?.values.length) return;
   const cancel = state === 'dead' || state === 'cancelled' ? '' : 'cancel the job and ';
-  const advice = job?.parent ? 'start its parent over' : `${cancel}run: orchd jobs start-over ${id}`;
+  const advice = job?.parent
+    ? "start its parent over, which also repeats the parent's steps and other children"
+    : `${cancel}run: orchd jobs start-over ${id}`;
   report(`the job's saved steps and children stay, and do not run again with the new payload; to repeat them, ${advice}`);
 }

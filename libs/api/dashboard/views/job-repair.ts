@@ -94,7 +94,7 @@ async function startOver(id: string, change: object): Promise<void> {
 
 function savedWorkNote({ parent, child_counts: counts, timeline }: OpenJob): string {
   const kept = `Its saved steps${counts ? ' and its children' : ''} stay as they are, and do not run again with the new payload.`;
-  if (parent) return `${kept} To repeat them, start its parent over.`;
+  if (parent) return `${kept} To repeat them, start its parent over, which also repeats the parent's steps and other children.`;
   const open = counts?.open ? ' Its open children continue.' : '';
   return `${kept} "Start over" enqueues a fresh copy with this payload instead, and bulk retries then skip this job.${open} ${repeatedStepsText(timeline)}`;
 }

@@ -43,7 +43,8 @@ const NOTICES = {
   done: 'The job has cleaned up, so it cannot be retried.',
   skipped: 'The clean-up of the job was skipped. The job cannot be retried.',
   started_over: 'This work was started over in a copy, so a retry could do it twice. Bulk retries skip this job.',
-  parent_acted: 'A parent has moved on without this job, so a retry could do work that was undone. Bulk retries skip this job.',
+  parent_acted:
+    'A parent has moved on without this job, so a retry could do work that was undone. Bulk retries skip this job, unless they filter by its parent.',
   cleaned_up: undefined,
 };
 

@@ -30,7 +30,10 @@ export class JobEdits {
     };
     if (payload === undefined) return toJob(await write(change));
     if (job && (await this.jobs.checkReplacement(job, payload))) {
-      throw new InvalidArgumentError('payload', "must not change the job's group. Cancel the job, and start it over with the new payload");
+      throw new InvalidArgumentError(
+        'payload',
+        "must not change the job's group. Cancel the job, and start it over with the new payload, which repeats its finished steps",
+      );
     }
     return toJob(await this.middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
   }

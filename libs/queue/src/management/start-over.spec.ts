@@ -100,7 +100,7 @@ describe('startOver', () => {
     const { queue, dead } = await start();
     const parent = await dead(broken({ children: [broken({ id })] }));
     await expect(queue.startOver(parent.id)).rejects.toThrow('was enqueued with its children');
-    await expect(queue.startOver(id)).rejects.toThrow(`Start ${parent.id} over instead`);
+    await expect(queue.startOver(id)).rejects.toThrow(`Starting ${parent.id} over repeats all of its steps`);
     await queue.delete(parent.id);
     expect(await queue.get((await queue.startOver(id)).id)).not.toHaveProperty('parent');
   });

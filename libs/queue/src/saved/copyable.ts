@@ -14,11 +14,16 @@ export async function assertCopyable(storage: StorageAdapter, job: JobRecord): P
     );
   }
   if (parent !== undefined && (await storage.get(parent)) !== null) {
-    const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;
+    const message =
+      `job ${id} is a child, and its parent would not get the result of a copy. ` +
+      `Starting ${parent} over repeats all of its steps and children, and does not undo them`;
     throw new OrchdError('conflict', message);
   }
   if (job.children !== undefined && (await wasEnqueuedWithChildren(storage, job))) {
-    throw new OrchdError('conflict', `job ${id} was enqueued with its children, which a copy would lack. Retry it, or enqueue it again`);
+    throw new OrchdError(
+      'conflict',
+      `job ${id} was enqueued with its children, which a copy would lack. A retry keeps them, and a new request repeats them`,
+    );
   }
 }
 

@@ -22,5 +22,6 @@ export function startOfStep(step: SavedValue, bytes: number): SavedValue {
 
 /** Creates the error with which `redrive` rejects a cancelled job that has a `cleanUp`. */
 export function jobWasCleanedUp(id: string): OrchdError {
-  return new OrchdError('conflict', `job ${id} cannot be retried, because its clean-up may have undone its steps. Start it over instead`);
+  const copy = 'Starting it over repeats every step, including those that were not undone';
+  return new OrchdError('conflict', `job ${id} cannot be retried, because its clean-up may have undone its steps. ${copy}`);
 }

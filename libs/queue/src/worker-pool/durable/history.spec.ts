@@ -113,7 +113,9 @@ describe('The stored error of a retried job', () => {
     const [line, note, ...repairs] = (await retried()).error!.message.split('\n');
     expect([line, seen.size]).toEqual([first, 1]);
     expect(note).toContain(`${subject} was only replayed`);
-    expect(repairs.at(-1)).toMatch(/^Starting over repeats .*"alert"\. Call: queue\.startOver\(id\)$/);
+    expect(repairs.at(-1)).toMatch(
+      /^Starting over repeats .*"alert"\.( It can also repeat \d child(ren)?\.)? Call: queue\.startOver\(id\)$/,
+    );
     w.id = (await w.f.queue.startOver(w.id)).id;
     expect((await w.finish()).state).toBe('done');
   });
