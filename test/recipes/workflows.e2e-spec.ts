@@ -18,7 +18,7 @@ describe('stopping a child after a timeout', () => {
   ])('ships once if the child %s, also after a bulk retry', async (_, takesMs, isDown, expected) => {
     const calls: string[] = [];
     const section = guide.section('Stopping a child after a timeout');
-    const { handlers } = await section.block<{ handlers: [] }>(0, { orchd }, { shipByPost: () => void calls.push('post') });
+    const { handlers } = await section.block<{ handlers: [] }>(0, { orchd }, { shipByPost: () => calls.push('post') });
     const book = orchd.defineJob('courier.book').handler(
       async (_job, ctx) => {
         await ctx.sleep('queueing', takesMs);
@@ -40,7 +40,7 @@ describe('stopping a child after a timeout', () => {
   it('does not fall back if an operator deletes the middle job, whose child continues', async () => {
     const calls: string[] = [];
     const section = guide.section('Stopping a child after a timeout');
-    const { handlers } = await section.block<{ handlers: [] }>(0, { orchd }, { shipByPost: () => void calls.push('post') });
+    const { handlers } = await section.block<{ handlers: [] }>(0, { orchd }, { shipByPost: () => calls.push('post') });
     const book = orchd.defineJob('courier.book').handler((_job, ctx) => ctx.sleep('queueing', 1000).then(() => calls.push('courier')));
     queue = await createTestQueue({ handlers: [...handlers, book], log });
     await queue.enqueue({ type: 'order.ship', payload: '7', maxAttempts: 1 });
