@@ -65,6 +65,7 @@ export type { JobSchedule, JobSchedules, ScheduleJobOptions, ScheduleOverlap } f
 export type { SchedulePage, SchedulePageQuery, Schedules, StrictOption, VersionOption } from './schedule/schedules.js';
 export type { Schedule, ScheduleRun } from './schedule/schedule.js';
 export type { MissedRuns, ScheduleRequest } from './schedule/stored-schedule.js';
+export { scheduledAt } from '@orchd/storage/internal';
 export type { ScheduleTiming } from './recurrence/timing.js';
 export { JobFailedError, ResultTimeoutError } from './waiting/results.js';
 export type { DeliveryOutcome, DeliveryReport } from './worker-pool/delivery-events.js';

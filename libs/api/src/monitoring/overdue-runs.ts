@@ -1,4 +1,5 @@
 import type { FleetProcess, QueueService, Schedule } from '@orchd/queue';
+import { scheduleNameOf } from '@orchd/storage/internal';
 import { orElse } from '../http/or-else.js';
 import { groupsOf } from './error-causes.js';
 import type { OverdueRunsDto } from './stats.dto.js';
@@ -13,8 +14,6 @@ const UNKNOWN_MS = 30 * 60_000;
 const PATIENCE_MS = 2000;
 /** Each schedule costs several reads, and there can be one for every tenant. */
 const MAX_SCHEDULES = 10;
-/** Matches the id of a regular or manual run, and captures the name of its stored or declared schedule. */
-const RUN_ID = /^(?:schedule:)?(.+)[:.]\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d.{5}$/;
 
 /** Finds the runs that have been silent for far longer than their type usually takes. It reads nothing unless a process reports a silent run. */
 export async function overdueRuns(service: QueueService, processes: readonly FleetProcess[]): Promise<OverdueRunsDto[]> {
@@ -24,7 +23,7 @@ export async function overdueRuns(service: QueueService, processes: readonly Fle
   const { types } = await service.fleet.activity(undefined, { range: 'week' });
   const usualMs = new Map(types.filter(({ runs }) => runs >= MIN_RUNS).map(({ type, p95Ms }) => [type, p95Ms]));
   const late = quiet.filter(({ type, quietMs }) => quietMs > FACTOR * (usualMs.get(type) ?? 0)).sort((a, b) => b.quietMs - a.quietMs);
-  const scheduled = late.filter(({ id }) => RUN_ID.test(id)).slice(0, MAX_SCHEDULES);
+  const scheduled = late.filter(({ id }) => scheduleNameOf(id) !== null).slice(0, MAX_SCHEDULES);
   const blocked = new Map(await Promise.all(scheduled.map(async ({ id }) => [id, await blockedBy(service, id)] as const)));
   const overdue = late.filter(({ id, type, quietMs }) => usualMs.has(type) || (quietMs > UNKNOWN_MS && hasSkipped(blocked.get(id))));
   return groupsOf(overdue, ({ queue, type }) => `${queue} ${type}`).map((runs) => {
@@ -34,7 +33,7 @@ export async function overdueRuns(service: QueueService, processes: readonly Fle
 }
 
 async function blockedBy({ schedules }: QueueService, jobId: string): Promise<Schedule | undefined> {
-  const schedule = await orElse(schedules.get(RUN_ID.exec(jobId)![1]!), null, PATIENCE_MS);
+  const schedule = await orElse(schedules.get(scheduleNameOf(jobId)!), null, PATIENCE_MS);
   return schedule?.overlap === 'skip' && schedule.nextAt !== null ? schedule : undefined;
 }
 

@@ -1,3 +1,4 @@
+import { CronPattern } from 'croner';
 import { expandShortSteps } from './short-steps.js';
 import { resolveTimeZone } from './time-zone.js';
 
@@ -8,7 +9,7 @@ export interface Ambiguity {
   readonly problem: string;
 }
 
-/** Finds spellings that crontab, AWS or Quartz read differently than orchd does. It also explains some that orchd cannot read at all. */
+/** Finds spellings that crontab, AWS, Quartz or Nest read differently than orchd. It also explains some that orchd cannot read at all. */
 export function findAmbiguities({ cron, timeZone }: { readonly cron?: unknown; readonly timeZone?: unknown }): Ambiguity[] {
   const found = [
     { field: 'cron', problem: typeof cron === 'string' ? cronProblem(cron.trim()) : null },
@@ -33,7 +34,7 @@ function cronProblem(cron: string): string | null {
   if (cron.includes(':')) return `'${cron}' is not a cron expression. Write the minute and the hour as separate fields, as in '30 3 * * *'`;
   if ([...fields.slice(0, -3), fields.at(-2)!].some((field) => field.includes('?')))
     return `'${cron}' has a ? outside the day fields, where orchd reads it as *. Write * or a number`;
-  return weekdayNumberProblem(fields) ?? dayStepProblem(fields);
+  return weekdayNumberProblem(fields) ?? dayStepProblem(fields) ?? everyDayProblem(fields);
 }
 
 function withoutYear(fields: readonly string[]): string {
@@ -58,11 +59,33 @@ function dayStepProblem(fields: readonly string[]): string | null {
   const days = [day, weekday];
   if (weekday.startsWith('+') || days.some((field) => /^[*?](,|$)/.test(field)) || !days.some((field) => field.startsWith('*/')))
     return null;
-  const withDays = (...dayFields: string[]): string => [...fields.slice(0, -3), ...dayFields].join(' ');
+  const withDays = (...dayFields: string[]): string => expandShortSteps([...fields.slice(0, -3), ...dayFields].join(' '));
   return (
     `'${fields.join(' ')}' runs when both day fields match in crontab, but when either matches in orchd. ` +
     `Write '${withDays(day, month, `+${weekday}`)}' for both, or '${withDays(day.replace('*', '1-31'), month, weekday.replace('*', '0-6'))}' for either`
   );
+}
+
+/** Nest's `@Cron` treats a day field that matches every day like `*`, and so obeys only the other field. orchd runs when either matches. */
+function everyDayProblem(fields: readonly string[]): string | null {
+  const [day, month, weekday] = fields.slice(-3) as [string, string, string];
+  const starred = [day === '1/1' ? '*' : day, month, /^(0|SUN)\/1$/i.test(weekday) ? '*' : weekday];
+  const [cron, spelling] = [fields.join(' '), [...fields.slice(0, -3), ...starred].join(' ')];
+  if (spelling === cron || weekday.startsWith('+') || !omitsDays(spelling)) return null;
+  return (
+    `'${cron}' runs every day in orchd, but only on ${day === '1/1' ? 'its weekdays' : 'its days of the month'} under @Cron in Nest. ` +
+    `Write '${spelling}' for those days, or '${[...fields.slice(0, -3), '*', month, '*'].join(' ')}' for every day`
+  );
+}
+
+function omitsDays(cron: string): boolean {
+  try {
+    const { day, dayOfWeek } = new CronPattern(expandShortSteps(cron));
+    return day.includes(0) || dayOfWeek.includes(0);
+  } catch {
+    // The parser's own error describes an invalid expression.
+    return false;
+  }
 }
 
 /** Rewrites five or six fields with weekday names, `*` instead of `?`, and an explicit range in steps such as `5/15`. */

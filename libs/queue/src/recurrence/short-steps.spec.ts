@@ -1,5 +1,6 @@
 import { CronPattern } from 'croner';
 import { createQueue } from '../standalone/index.js';
+import { findAmbiguities } from './ambiguity.js';
 import { expandShortSteps } from './short-steps.js';
 import { readTiming } from './timing.js';
 
@@ -51,4 +52,46 @@ describe('A cron step without a range', () => {
       await queue.close();
     }
   });
+});
+
+describe('a step that matches every day, next to a restricted day field', () => {
+  const DAY_MS = 86_400_000;
+
+  it.each([
+    ['0 15 7 1/1 * MON', '0 15 7 * * MON'],
+    ['15 7 1/1 * FRI#3', '15 7 * * FRI#3'],
+    ['15 7 13 * 0/1', '15 7 13 * *'],
+    ['15 7 L * sun/1', '15 7 L * *'],
+  ])('runs %s daily with a warning, and strict advises %s for a new schedule', async (cron, advised) => {
+    const warnings: string[] = [];
+    const log = { debug: () => undefined, info: () => undefined, error: () => undefined, warn: (line: string) => warnings.push(line) };
+    const queue = await createQueue({
+      storage: 'memory',
+      log,
+      handlers: { report: { handle: () => null, schedules: { own: { cron } } } },
+    });
+    try {
+      const put = (name: string, text: string, strict: boolean) => queue.schedules.put(name, { type: 'report', cron: text }, { strict });
+      await expect(put('new', cron, true)).rejects.toMatchObject({ field: 'cron', message: expect.stringContaining(`Write '${advised}'`) });
+      await put('new', advised, true);
+      await put('old', cron, false);
+      expect(warnings.filter((line) => line.includes(advised)).map((line) => line.split("'")[1])).toEqual(['report:own', 'old']);
+      await expect(put('old', cron, true)).resolves.toMatchObject({ created: false });
+      const spanOf = (text: string) => {
+        const runs = queue.schedules.preview({ cron: text });
+        return runs[2]! - runs[0]!;
+      };
+      expect(spanOf(cron)).toBe(2 * DAY_MS);
+      expect(spanOf(advised)).toBeGreaterThanOrEqual(14 * DAY_MS);
+    } finally {
+      await queue.close();
+    }
+  });
+
+  it.each(['1/1 * ?', '1/1 * *', '? * 0/1', '1/1 * 0/1', '1/1 * 1-7', '1/1 * +MON', '* 1/1 MON', '1-31/1 * MON'])(
+    'is not reported in %s',
+    (days) => {
+      expect(findAmbiguities({ cron: `0 15 7 ${days}` })).toEqual([]);
+    },
+  );
 });

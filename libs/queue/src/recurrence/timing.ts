@@ -82,11 +82,12 @@ export function assertUnambiguous(timing: ScheduleTiming): void {
 }
 
 /**
- * Returns the form of an expression that is parsed, stored and reported. An ambiguous expression keeps its short steps and therefore stays
- * invalid. Otherwise AWS's `0/5 * * * ? *` would run every five seconds instead of every five minutes.
+ * Returns the form of an expression that is parsed, stored and reported. If explicit ranges leave it ambiguous, it keeps its short steps
+ * and stays invalid. Otherwise AWS's `0/5 * * * ? *` would run every five seconds instead of every five minutes.
  */
 export function portableCron(cron: string): string {
-  return findAmbiguities({ cron }).length > 0 ? cron : expandShortSteps(cron);
+  const expanded = expandShortSteps(cron);
+  return [cron, expanded].every((one) => findAmbiguities({ cron: one }).length > 0) ? cron : expanded;
 }
 
 /** Describes an `endAt` that has passed, or returns null. */

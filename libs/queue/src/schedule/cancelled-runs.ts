@@ -1,16 +1,10 @@
 import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { declaredRunOf, parseRunId } from '@orchd/storage/internal';
 import { inWords, type Log } from '../logging/log.js';
 
 const KIND = 'cancelled-run';
 /** A record outlives its run by this long, because the clock of a worker may be behind. */
 const MARGIN_MS = 3_600_000;
-const RUN_ID = /^(.+:.+):(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/;
-
-/** Returns the `type:name` and the time in the ID of a run, or null for any other ID. */
-export function parseRunId(id: string): { readonly schedule: string; readonly at: number } | null {
-  const [, schedule, time = ''] = RUN_ID.exec(id) ?? [];
-  return schedule === undefined || Number.isNaN(Date.parse(time)) ? null : { schedule, at: Date.parse(time) };
-}
 
 /**
  * Records the cancelled runs of declared schedules, because a cancelled job can be pruned before its time and would be enqueued again.
@@ -51,6 +45,6 @@ export class CancelledRuns {
 
 /** How long before its run the job last changed, by the storage's clock. It is 0 for a job of no declared schedule. */
 function timeAhead({ id, type, createdAt, startedAt, finishedAt }: JobRecord): number {
-  const run = parseRunId(id);
-  return run?.schedule.startsWith(`${type}:`) ? Math.ceil(run.at - (finishedAt ?? startedAt ?? createdAt)) : 0;
+  const run = declaredRunOf({ id, type });
+  return run ? Math.ceil(run.at - (finishedAt ?? startedAt ?? createdAt)) : 0;
 }

@@ -1,8 +1,8 @@
 import type { StorageAdapter } from '@orchd/storage/core';
+import { parseRunId } from '@orchd/storage/internal';
 import { readSchedulesByProcess } from '../fleet/process.js';
 import { canonicalJson } from '../job/job-request.js';
 import type { Log } from '../logging/log.js';
-import { parseRunId } from './cancelled-runs.js';
 
 const PAGE = 100;
 

@@ -33,7 +33,7 @@ export interface VersionOption {
 
 /** Set `strict` when the timing comes from a user. */
 export interface StrictOption {
-  /** Rejects an expression or time zone that means something else in crontab, AWS or Quartz, with `invalid_argument`. Default: false. */
+  /** Rejects an expression or time zone that means something else in another scheduler, with `invalid_argument`. Default: false. */
   readonly strict?: boolean;
 }
 
@@ -126,7 +126,7 @@ export class Schedules {
       if (old !== null && canonicalJson(old.request) === canonicalJson(request)) return old;
       assertVersion(name, old, ifVersion);
       const keepsTiming = old !== null && isSameTiming(old.request, request);
-      if (strict && !keepsTiming) assertUnambiguous(request);
+      if (strict && !keepsTiming) assertUnambiguous(schedule);
       const keepsCount =
         keepsTiming && request.maxRuns !== undefined && canonicalJson(jobOf(old.request)) === canonicalJson(jobOf(request));
       const runs = keepsCount ? old.runs : undefined;
@@ -134,7 +134,7 @@ export class Schedules {
       const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
       return replanned({ paused: false, lastAt: null, ...old, request, runs, nextAt, version: nextVersion(old, now) }, now);
     });
-    for (const { problem } of findAmbiguities(wanted)) this.host.warn?.(`schedule '${name}': ${problem}`);
+    for (const { problem } of findAmbiguities(schedule)) this.host.warn?.(`schedule '${name}': ${problem}`);
     const ended = after.nextAt === null && endProblem(wanted, this.host.clock.wallMs());
     if (ended) this.host.warn?.(`schedule '${name}': ${ended}`);
     return { ...(await this.#describe(name, after)), created: before === null };

@@ -1,8 +1,6 @@
 // An application that has started on both storages has enqueued the next run of each schedule in both, under the same id.
 import { hasCode, type MovedJob, type StorageAdapter } from '../contract/index.js';
-
-/** The queue's schedulers use `TYPE:NAME:TIME` for declared schedules, and `schedule:NAME:TIME` for stored ones. */
-const RUN_ID = /^.+:.+:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/;
+import { scheduledAt } from '../contract/run-ids.js';
 
 /**
  * Resolves with true if the target has its own job for the same run of a schedule, so that the source's job is not needed. If the run has
@@ -14,12 +12,12 @@ export async function mergeScheduledRun(
   warn: (message: string, details: object) => void,
 ): Promise<boolean> {
   const { id, type } = job;
-  const [, time] = RUN_ID.exec(id) ?? [];
-  if (time === undefined || ![type, 'schedule'].some((prefix) => id.startsWith(`${prefix}:`))) return false;
+  const at = scheduledAt(job);
+  if (at === null) return false;
   const other = await target.get(id);
   if (other?.type !== type) return false;
   // A deploy can change the payload of a run, and a retry changes its time. If neither matches, the id only resembles that of a run.
-  if (other.payload !== job.payload && ![job.runAt, other.runAt].includes(Date.parse(time))) return false;
+  if (other.payload !== job.payload && ![job.runAt, other.runAt].includes(at)) return false;
   // A run that is partly done has steps or children that the target's job lacks.
   if (job.finishedAt === null && job.starts > 0) return false;
   // An application can give its own job such an id and time, so a difference is reported.

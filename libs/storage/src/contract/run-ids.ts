@@ -1,0 +1,40 @@
+// The job of a schedule's run has the id `TYPE:NAME:TIME` if a handler declares the schedule, and `schedule:NAME:TIME` if it is stored.
+// Types and names can contain colons. An extra run of a schedule with `overlap: 'skip'` ends with `.SECOND-RANDOM` instead of `:TIME`.
+
+const STORED_PREFIX = 'schedule:';
+const SECOND = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d`;
+const RUN_ID = new RegExp(String.raw`^(.+:.+)(?::(${SECOND}\.\d{3}Z)|\.${SECOND}-.{4})$`);
+
+export interface RunId {
+  /** The id without its time, which is the name of a declared schedule. */
+  readonly schedule: string;
+  /** The scheduled time, in epoch ms. */
+  readonly at: number;
+}
+
+/** Splits the id of a regular run. Returns null for any other id. */
+export function parseRunId(id: string): RunId | null {
+  const [, schedule, time = ''] = RUN_ID.exec(id) ?? [];
+  const date = new Date(time);
+  return schedule !== undefined && date.toJSON() === time ? { schedule, at: date.getTime() } : null;
+}
+
+/** Returns null unless the job is a regular run of a schedule that the handler of its type declares. */
+export function declaredRunOf({ id, type }: { readonly id: string; readonly type: string }): RunId | null {
+  const run = id.startsWith(type) ? parseRunId(id) : null;
+  return run?.schedule.startsWith(`${type}:`) ? run : null;
+}
+
+/** Returns the name of the stored or declared schedule in the id of a regular or extra run, or null for any other id. */
+export function scheduleNameOf(id: string): string | null {
+  const schedule = RUN_ID.exec(id)?.[1] ?? null;
+  return schedule?.startsWith(STORED_PREFIX) ? schedule.slice(STORED_PREFIX.length) : schedule;
+}
+
+/**
+ * Returns the time for which a declared or stored schedule has planned this job, in epoch ms. Unlike `job.runAt`, it does not change when
+ * the job is retried, moved or run early. Returns null for any other job, including the extra job of `schedules.run`.
+ */
+export function scheduledAt(job: { readonly id: string; readonly type: string }): number | null {
+  return (job.id.startsWith(STORED_PREFIX) ? parseRunId(job.id) : declaredRunOf(job))?.at ?? null;
+}
