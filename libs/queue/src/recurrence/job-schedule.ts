@@ -106,6 +106,11 @@ export class Recurrence {
   idAt(ms: number): string {
     return `${this.type}:${this.name}:${new Date(ms).toISOString()}`;
   }
+
+  /** Limits a listing to the runs after `ms`. A timestamp starts with a digit, and a colon sorts directly after the digits. */
+  idsAfter(ms: number): Pick<ListQuery, 'cursor' | 'beforeId'> {
+    return { cursor: this.idAt(ms), beforeId: `${this.type}:${this.name}::` };
+  }
 }
 
 /** A job that has been deleted counts as finished. */

@@ -44,8 +44,8 @@ export class FleetDeclarations {
   }
 
   async #waitingRuns(type: string): Promise<(readonly [name: string, id: string])[]> {
-    // The cursor finds the type. A filter would scan all delayed jobs to fill the page.
-    const { jobs } = await this.storage.list({ state: 'delayed', cursor: `${type}:`, limit: PAGE, brief: true });
+    // A semicolon sorts directly after a colon. A filter by type would make a storage that ignores `beforeId` scan all delayed jobs.
+    const { jobs } = await this.storage.list({ state: 'delayed', cursor: `${type}:`, beforeId: `${type};`, limit: PAGE, brief: true });
     return jobs.flatMap((job) => {
       const run = parseRunId(job.id);
       return job.type === type && run?.at === job.runAt && run.schedule.startsWith(`${type}:`) ? [[run.schedule, job.id] as const] : [];

@@ -135,6 +135,10 @@ export function checkList({ lastEndedFirst }: StorageCapabilities, query: ListQu
   }
   const cursorPattern = lastEndedFirst && query.order === 'ended' ? END_CURSOR_PATTERN : ID_PATTERN;
   if (query.cursor !== undefined) checkPattern('cursor', query.cursor, cursorPattern);
+  if (query.beforeId !== undefined) {
+    checkPattern('beforeId', query.beforeId, /^[!-~]{1,256}$/);
+    if ((query.order ?? 'oldest') !== 'oldest') throw new InvalidArgumentError('beforeId', 'requires the order oldest');
+  }
   if (query.patienceMs !== undefined) checkDuration('patienceMs', query.patienceMs);
   checkFilters(query);
 }

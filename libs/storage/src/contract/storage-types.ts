@@ -215,6 +215,11 @@ export interface ListQuery extends JobFilters {
    * By default there is no time limit.
    */
   readonly patienceMs?: number;
+  /**
+   * @internal Stops a scan in the order `oldest` at the first id that is not below this string. Adapters and older services may ignore it,
+   * so the caller must still check the ids.
+   */
+  readonly beforeId?: string;
 }
 export interface JobPage {
   /** Sorted by the query's `order`. */

@@ -23,6 +23,7 @@ export function scanJobs(
   let rest: string | null = null;
   let seen = 0;
   const visit = (entry: JobEntry): boolean => {
+    if (query.beforeId !== undefined && entry.id >= query.beforeId) return false;
     if (isMatch(entry)) matches.push(entry);
     if (matches.length < limit && ++seen < budget) return true;
     rest = query.order === 'ended' ? endCursorText({ position: endPosition(entry), id: entry.id }) : entry.id;

@@ -54,6 +54,16 @@ describeRedis('the work that calls cause in Redis', () => {
     expect(await list({})).toEqual(ids);
   });
 
+  it.each([undefined, 'ready', 'delayed'] as const)('stops at beforeId in a listing of the state %s', async (state) => {
+    const delayMs = state === 'delayed' ? LEASE_MS : 0;
+    await adapter.enqueue(['a:1', 'a:Z', 'a:a'].map((id) => newJob({ id, delayMs })));
+    await adapter.enqueue(Array.from({ length: 1200 }, (_, i) => newJob({ id: `order-${i}`, delayMs: i < 150 ? LEASE_MS : 0 })));
+    await reset();
+    expect(await adapter.list({ state, beforeId: 'a:a' })).toMatchObject({ jobs: [{ id: 'a:1' }, { id: 'a:Z' }], nextCursor: null });
+    expect(await commands()).toBeLessThan(50);
+    await expect(adapter.list({ order: 'newest', beforeId: 'a' })).rejects.toMatchObject({ field: 'beforeId' });
+  });
+
   it('does not include a poll of every queue when a job comes due', async () => {
     const claims = Array.from({ length: 50 }, (_, i) => adapter.claim({ ...CLAIM, queue: `q${i}` }));
     await eventually(async () => expect(await stat('blocked_clients:')).toBe(1));

@@ -9,7 +9,7 @@ import { encodeText } from '../schema/text-codec.js';
 
 /*
  * $1 and $2 are the id and the turn of the cursor. $3 has the states, $4 the queue, $5 the type and $6 the dedupe key, and each may be null. $7
- * is the limit. If $8 is true, the payload and the result are omitted.
+ * is the limit. If $8 is true, the payload and the result are omitted. In the order `oldest`, $2 is `beforeId` instead.
  */
 
 /** How many jobs one step of a search examines. */
@@ -53,7 +53,7 @@ SELECT ${LISTED}, turn, place FROM found, LATERAL (SELECT * FROM orchd.job WHERE
   return { page: { lane: 'scan', text: `SELECT ${LISTED}, turn ${jobs} LIMIT $7` }, search: { lane: 'scan', text: search } };
 }
 
-const LIST_OLDEST = listing('$2::bigint IS NULL AND ($1::text IS NULL OR id > $1)', 'id');
+const LIST_OLDEST = listing('($1::text IS NULL OR id > $1) AND ($2::text IS NULL OR id < $2)', 'id');
 const LIST_NEWEST = listing('$2::bigint IS NULL AND ($1::text IS NULL OR id < $1)', 'id DESC');
 
 /** Lists the most recently finished jobs first. The state is a literal, so that its index is used. */
@@ -92,7 +92,7 @@ export async function listJobs(connections: PostgresConnections, read: Run, cloc
 }
 
 function readStep(connections: PostgresConnections, query: ListQuery): Promise<ListedRow[]> {
-  const { cursor, state, queue, type, dedupeKey, order, limit, brief = false } = query;
+  const { cursor, beforeId, state, queue, type, dedupeKey, order, limit, brief = false } = query;
   const isSearch = dedupeKey === undefined && hasFilters(query);
   const values = [
     listedStates(query),
@@ -104,7 +104,7 @@ function readStep(connections: PostgresConnections, query: ListQuery): Promise<L
     ...(isSearch ? filterValues(query) : []),
   ];
   const kind = isSearch ? 'search' : 'page';
-  if (order !== 'ended') return connections.run((order === 'newest' ? LIST_NEWEST : LIST_OLDEST)[kind], [cursor, null, ...values]);
+  if (order !== 'ended') return connections.run((order === 'newest' ? LIST_NEWEST : LIST_OLDEST)[kind], [cursor, beforeId, ...values]);
   const from = cursor === undefined ? FIRST_PAGE : readEndCursor(cursor);
   return connections.transaction('scan', async (run) => {
     if (dedupeKey === undefined) await run(BY_INDEX);

@@ -52,11 +52,13 @@ local function ids_before(cursor, count)
   return ids
 end
 
-local function ids_after(cursor, count)
+-- Returns ids above the cursor in ascending order. It stops at before_id, which is optional.
+local function ids_after(cursor, count, before_id)
   local ids = {}
   local start = start_below(cursor)
   while start and #ids < count do
     for _, id in ipairs(ids_of(start)) do
+      if before_id and not is_below(id, before_id) then return ids end
       if #ids < count and (cursor == '' or is_below(cursor, id)) then ids[#ids + 1] = id end
     end
     start, cursor = start_above(start), ''

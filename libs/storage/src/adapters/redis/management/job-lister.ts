@@ -36,9 +36,12 @@ async function scan(calls: ReadCalls, query: ListQuery, clock: Clock): Promise<J
 
 /** Builds a page from all the ids that can match. Ids are ASCII, so JavaScript sorts them in the same way as Redis. */
 async function pick(calls: ReadCalls, query: ListQuery, ids: readonly string[]): Promise<JobPage> {
-  const { limit = DEFAULT_LIMIT, cursor } = query;
+  const { limit = DEFAULT_LIMIT, cursor, beforeId } = query;
   const isDescending = query.order === 'newest';
-  const candidates = ids.filter((id) => cursor === undefined || (isDescending ? id < cursor : id > cursor)).sort();
+  const candidates = ids
+    .filter((id) => cursor === undefined || (isDescending ? id < cursor : id > cursor))
+    .filter((id) => beforeId === undefined || id < beforeId)
+    .sort();
   if (isDescending) candidates.reverse();
   const jobs: JobRecord[] = [];
   for (let at = 0; at < candidates.length;) {

@@ -92,10 +92,10 @@ export class ReadCalls {
     return { groups, isPartial: isPartial === 1 };
   }
 
-  async list({ cursor, limit, budget, state, states, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
+  async list({ cursor, beforeId, limit, budget, state, states, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
     const listed = state ?? states?.join() ?? '';
     const args = [cursor ?? '', String(limit), String(budget), listed, queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
-    const [jobs, nextCursor] = (await this.runner.run(list, [...args, ...encodeFilters(filters)])) as [JobReply[], string];
+    const [jobs, nextCursor] = (await this.runner.run(list, [...args, beforeId ?? '', ...encodeFilters(filters)])) as [JobReply[], string];
     return { jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)), nextCursor: nextCursor || null };
   }
 

@@ -144,8 +144,8 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
  * Performs one step of a listing.
  *
  * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the states, queue and type
- *   (empty for any), 1 to omit long payloads and results, the order, the range of creation times (empty for any), and pairs of a
- *   string field and a string that it must contain.
+ *   (empty for any), 1 to omit long payloads and results, the order, the upper bound of the ids and the range of creation times (empty
+ *   for any), and pairs of a string field and a string that it must contain.
  * - Reads: the id index or the sorted set of the state, and the jobs.
  * - Reply: the jobs, which are fewer if they are large, and the next cursor (empty at the end).
  */
@@ -156,7 +156,7 @@ export const list = script(
   `
 local cursor, limit, budget = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local state, queue, type_name, brief, order = ARGV[4], ARGV[5], ARGV[6], ARGV[7] == '1', ARGV[8]
-local created_from, created_before = tonumber(ARGV[9]), tonumber(ARGV[10])
+local before_id, created_from, created_before = ARGV[9], tonumber(ARGV[10]), tonumber(ARGV[11])
 
 local function contains(id, name, part)
   local names = PIECES[name]
@@ -168,7 +168,7 @@ end
 
 local is_filtered_by_options = queue ~= '' or type_name ~= ''
 local function matches(id)
-  for at = 11, #ARGV, 2 do
+  for at = 12, #ARGV, 2 do
     if not contains(id, ARGV[at], ARGV[at + 1]) then return false end
   end
   if state == '' and not is_filtered_by_options and not created_from then return true end
@@ -196,7 +196,7 @@ local function cursor_at(id)
   return string.format('%.0f:%s', tonumber(redis.call('ZSCORE', NS .. state, id)), id)
 end
 
-local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget)
+local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget, before_id ~= '' and before_id)
 local jobs = {}
 for _, id in ipairs(ids) do
   local job = matches(id) and charged_job_reply(id, brief)
