@@ -33,12 +33,13 @@ export class IgnoredOptions {
     if (typeof extra === 'object' && extra !== null) this.warn(`${method} takes no options, so its last argument has no effect`);
   }
 
-  /** Warns about every property of `options` that is not in `known`, and about options that are not an object. */
-  check(subject: string, options: unknown, known: readonly string[]): void {
+  /** Warns about every property of `options` that is not `known` or `internal`, and about options that are not an object. */
+  check(subject: string, options: unknown, known: readonly string[], internal: readonly string[] = []): void {
     if (options === undefined || options === null) return;
     if (typeof options !== 'object') return this.warn(`${subject}: a ${typeof options} has no effect, expected { ${known.join(', ')} }`);
     for (const name in options) {
-      if (!known.includes(name)) this.warn(`${subject}: the option ${inspect(name)} has no effect, expected { ${known.join(', ')} }`);
+      if (known.includes(name) || internal.includes(name)) continue;
+      this.warn(`${subject}: the option ${inspect(name)} has no effect, expected { ${known.join(', ')} }`);
     }
   }
 

@@ -53,7 +53,7 @@ import { Schedules } from './schedule/schedules.js';
 import { JobResults } from './waiting/job-results.js';
 import { JobWaits } from './waiting/job-waits.js';
 import { checkedType } from './waiting/results.js';
-import { EmptyWait, type UntilEmptyOptions } from './waiting/until-empty.js';
+import { EmptyWait, type ScheduleRunner, type UntilEmptyOptions } from './waiting/until-empty.js';
 import type { WorkerPool } from './worker-pool.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/supervise/unserved-jobs.js';
@@ -92,6 +92,8 @@ export class QueueService {
   readonly deliveryPublisher: LivePublisher;
   /** @internal The HTTP API runs it before it reads counts from the storage. */
   readonly backlogRefresh: BacklogRefresh;
+  /** @internal `RemoteWorkers` adds its maintenance here, so that `untilEmpty` can run the schedules of a process without a pool. */
+  readonly scheduleRunners = new Set<ScheduleRunner>();
   readonly #log: NonNullable<QueueOptions['log']>;
   readonly #ignored: IgnoredOptions;
   readonly #jobs: JobFactory;
@@ -165,6 +167,7 @@ export class QueueService {
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
     });
     pool?.scheduleInto(this);
+    if (pool) this.scheduleRunners.add(pool);
     pool?.enqueueChildrenWith(this.#enqueuer);
   }
 
@@ -279,13 +282,14 @@ export class QueueService {
 
   /**
    * Resolves when no job is running, ready or due, in any process. It also waits for retries, sleeps, children and timeouts of signals
-   * that are due within a minute, but not for other delayed jobs, for schedules or for the waiting jobs of a paused queue. Dead jobs do not
-   * make it reject.
+   * that are due within a minute, but not for other delayed jobs or for the waiting jobs of a paused queue. Dead jobs do not make it
+   * reject. The schedules of this process run if they are due, but their future runs are not waited for.
    *
    * Rejects with `not_finished` after `timeoutMs` or if no process runs the remaining jobs, with the reason of `signal`, and with `draining`.
    */
   async untilEmpty(options: UntilEmptyOptions = {}): Promise<void> {
-    const host = { storage: this.storage, pool: this.pool, poller: this.#waits.poller, isDraining: () => this.#draining };
+    const { storage, pool, scheduleRunners } = this;
+    const host = { storage, pool, scheduleRunners, poller: this.#waits.poller, isDraining: () => this.#draining };
     await new EmptyWait(host, options).run();
   }
 
@@ -299,7 +303,7 @@ export class QueueService {
 
   /** Resolves with one page of jobs: by default up to 100, ascending by id. With `brief: true`, payloads and results are null. */
   async list(query: ListQuery & Pick<JobSearch, 'offset'> = {}): Promise<JobList> {
-    this.#ignored.check('list (search has more filters)', query, [...LIST_FIELDS, 'offset']);
+    this.#ignored.check('list (search has more filters)', query, [...LIST_FIELDS, 'offset'], ['beforeId']);
     const { jobs, nextCursor } = await listJobs(this.storage, query);
     return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };
   }

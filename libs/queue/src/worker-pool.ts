@@ -208,6 +208,11 @@ export class WorkerPool {
     this.#queue = queue;
   }
 
+  /** @internal `untilEmpty` calls this, so that it does not miss a schedule that is due. */
+  async runSchedules(): Promise<void> {
+    await this.#maintenance?.runSchedules();
+  }
+
   /** @internal `QueueService` calls this, so that `ctx.children` can enqueue jobs. */
   enqueueChildrenWith(enqueuer: ChildEnqueuer): void {
     this.#children.enqueuer = enqueuer;

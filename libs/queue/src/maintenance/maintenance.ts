@@ -1,4 +1,5 @@
 import { InvalidArgumentError, leasesExpire, type StorageAdapter } from '@orchd/storage/core';
+import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { DeclaredScheduler, type ScheduledQueue } from '../schedule/declared-scheduler.js';
@@ -60,6 +61,12 @@ export class Maintenance {
 
   start(): void {
     for (const task of [...this.#schedulers, ...this.#tasks]) task.start();
+  }
+
+  /** Enqueues the jobs that the schedules need now. Rejects only with a transient error. The schedulers log the other errors. */
+  async runSchedules(): Promise<void> {
+    const outcomes = await Promise.allSettled(this.#schedulers.map((scheduler) => scheduler.tickNow()));
+    for (const outcome of outcomes) if (outcome.status === 'rejected' && isTransient(outcome.reason)) throw outcome.reason;
   }
 
   /** A process that is draining enqueues no more scheduled jobs. */

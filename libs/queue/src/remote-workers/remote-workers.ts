@@ -269,6 +269,7 @@ export class RemoteWorkers {
       schedules: defersToPools ? null : { queue: () => this.queue, canRun: ({ type }) => !shared || remoteTypes.has(type) },
     });
     this.#maintenance.start();
+    this.queue.scheduleRunners.add(this.#maintenance);
     this.#history = new HistoryWriter(this.#settings, this.storage, this.queue.fleet.figures);
     this.#history.start();
   }

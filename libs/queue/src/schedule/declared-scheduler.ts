@@ -1,4 +1,5 @@
 import { hasCode, type EnqueueOutcome, type ErrorCode, type ListQuery, type StorageAdapter } from '@orchd/storage/core';
+import { isTransient } from '../backoff/storage-retry.js';
 import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
@@ -30,7 +31,9 @@ export interface ScheduledQueue {
   get(id: string): Promise<Job | null>;
   /** Schedulers skip the schema, so that a payload that is no longer valid becomes a dead job instead of blocking its schedule. */
   enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<unknown>;
-  list(query: Pick<ListQuery, 'cursor' | 'limit' | 'state' | 'type' | 'order' | 'brief'>): Promise<{ readonly jobs: readonly Job[] }>;
+  list(
+    query: Pick<ListQuery, 'cursor' | 'beforeId' | 'limit' | 'state' | 'type' | 'order' | 'brief'>,
+  ): Promise<{ readonly jobs: readonly Job[] }>;
   /** Runs are withdrawn in the storage, so these two are not called. Programs that pass them to `scheduleInto` must still compile. */
   cancel?(id: string): Promise<unknown>;
   forget?(id: string): Promise<unknown>;
@@ -140,7 +143,8 @@ export class DeclaredScheduler extends PeriodicService {
       }),
     );
     if (isReview) outcomes.push(...(await this.#review()));
-    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
+    const failures = outcomes.filter((outcome) => outcome.status === 'rejected');
+    const failure = failures.find(({ reason }) => isTransient(reason)) ?? failures[0];
     if (failure) throw failure.reason;
   }
 
@@ -212,7 +216,7 @@ export class DeclaredScheduler extends PeriodicService {
   async #wouldOverlap(plan: Plan, now: number): Promise<boolean> {
     if (plan.unfinishedId !== null && isUnfinished(await this.queue.get(plan.unfinishedId))) return true;
     const { recurrence } = plan;
-    const query = { type: recurrence.type, cursor: recurrence.idAt(0), limit: 1, brief: true };
+    const query = { type: recurrence.type, ...recurrence.idsAfter(0), limit: 1, brief: true };
     const jobs: Job[] = [];
     // The lists follow the order in which a job passes through the states, so that a job that starts meanwhile is not missed.
     for (const state of ['delayed', 'ready', 'active'] as const) jobs.push(...(await this.queue.list({ ...query, state })).jobs);
@@ -235,7 +239,7 @@ export class DeclaredScheduler extends PeriodicService {
 
   /** Returns the time of the oldest job if several were waiting when this process started, and -Infinity otherwise. */
   async #backlogStart({ recurrence }: Plan): Promise<number> {
-    const query = { type: recurrence.type, cursor: recurrence.idAt(0), limit: PAGE, brief: true };
+    const query = { type: recurrence.type, ...recurrence.idsAfter(0), limit: PAGE, brief: true };
     const pages = await Promise.all((['ready', 'delayed'] as const).map((state) => this.queue.list({ ...query, state })));
     const now = this.clock.wallMs();
     const waiting = pages
@@ -246,7 +250,7 @@ export class DeclaredScheduler extends PeriodicService {
 
   /** Finds the jobs of the schedule that are not due soon. Another version of the schedule may have enqueued them. */
   async #replaceable(recurrence: Recurrence, now: number): Promise<Job[]> {
-    const { jobs } = await this.queue.list({ cursor: recurrence.idAt(now + IMMINENT_MS), limit: PAGE, brief: true });
+    const { jobs } = await this.queue.list({ ...recurrence.idsAfter(now + IMMINENT_MS), limit: PAGE, brief: true });
     return jobs.filter((job) => job.id === recurrence.idAt(job.runAt) && job.type === recurrence.type && job.state === 'delayed');
   }
 

@@ -1,4 +1,5 @@
 import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage/core';
+import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { nextTurn } from '../real-timers.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
@@ -84,7 +85,8 @@ export class StoredScheduler extends NotifiedService {
       }
       if (signal.aborted) return;
     }
-    if (failures.length > 0) throw failures[0];
+    // A schedule that always fails must not hide an error after which `untilEmpty` has to try again.
+    if (failures.length > 0) throw failures.find(isTransient) ?? failures[0];
     this.#watchedSince = watchedSince;
     if (this.#nextAt <= this.clock.wallMs()) this.hasten();
   }

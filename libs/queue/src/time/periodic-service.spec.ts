@@ -51,6 +51,23 @@ describe('PeriodicService', () => {
     probe = new Probe({ clock, log, random: () => 0.5 });
   });
 
+  it('settles tickNow with a tick that starts after the call, or when the service stops', async () => {
+    const ticks: { resolve(): void; reject(error: Error): void }[] = [];
+    probe.work = () => new Promise<void>((resolve, reject) => ticks.push({ resolve, reject }));
+    await probe.tickNow();
+    probe.start();
+    const [first, second] = [probe.tickNow(), probe.tickNow()];
+    ticks[0]!.resolve();
+    await first;
+    await turns();
+    const [third, stopped] = [probe.tickNow(), probe.stop()];
+    await third;
+    ticks[1]!.reject(new Error('down'));
+    await expect(second).rejects.toThrow('down');
+    await stopped;
+    expect(probe.ticks).toBe(2);
+  });
+
   it('ticks after each interval, from start to stop', async () => {
     clock.advance(1000);
     expect(probe.ticks).toBe(0);

@@ -22,6 +22,8 @@ export abstract class PeriodicService {
   #dueMs = 0;
   #tick: Promise<void> | null = null;
   #isHastened = false;
+  /** The calls of `tickNow` whose tick has not started yet. */
+  readonly #waiters: { resolve(tick: void | Promise<void>): void; reject(error: unknown): void }[] = [];
   /** Whether the last tick failed. */
   #failing = false;
 
@@ -58,7 +60,17 @@ export abstract class PeriodicService {
     this.#running = null;
     this.#cancelTimer?.();
     this.#cancelTimer = null;
+    for (const waiter of this.#waiters.splice(0)) waiter.resolve();
     await this.#tick;
+  }
+
+  /** Settles with the outcome of a tick that starts after this call. Resolves without a tick if the service is stopped. */
+  tickNow(): Promise<void> {
+    if (!this.#running) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      this.#waiters.push({ resolve, reject });
+      this.hasten();
+    });
   }
 
   /** Runs the next tick now, or right after the current one. */
@@ -96,15 +108,18 @@ export abstract class PeriodicService {
       this.#isHastened = false;
       this.#run(signal, 0);
     };
+    const waiters = this.#waiters.splice(0);
     try {
       // A request can hasten a tick, and a manual clock fires its timers in the context of the test.
       const work = inCleanContext(() => this.tick(signal, lateMs));
+      for (const waiter of waiters) waiter.resolve(work);
       if (work !== undefined) this.#tick = work.then(done, (error: unknown) => this.#warnOnce(error)).then(again);
       else {
         done();
         again();
       }
     } catch (error) {
+      for (const waiter of waiters) waiter.reject(error);
       this.#warnOnce(error);
       again();
     }

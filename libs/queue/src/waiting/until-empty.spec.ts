@@ -1,5 +1,9 @@
 import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import { QueueService } from '../queue.service.js';
+import { RemoteWorkers } from '../remote-workers/remote-workers.js';
 import { PoolFixture, turns } from '../worker-pool/pool.fixture.js';
 import type { UntilEmptyOptions } from './until-empty.js';
 
@@ -63,6 +67,45 @@ describe('untilEmpty', () => {
     expect(await isEmpty()).toBe(false);
     finish();
     expect(await isEmpty()).toBe(true);
+  });
+
+  it("enqueues the next job of a schedule with overlap: 'skip' once the previous job has finished", async () => {
+    f.handle('tick', { schedules: { often: { everyMs: 10_000, overlap: 'skip' } } });
+    await turns();
+    f.clock.advance(10_000);
+    const running = await f.entry(1);
+    await turns();
+    running.resolve();
+    expect(await isEmpty()).toBe(true);
+    expect((await f.queue.list()).jobs).toMatchObject([{ state: 'done' }, { state: 'delayed' }]);
+  });
+
+  it('waits for a schedule that cannot enqueue its job only while the error is transient', async () => {
+    let error = new OrchdError('storage_unavailable', 'down');
+    jest.spyOn(f.queue, 'enqueue').mockImplementation(() => Promise.reject(error));
+    f.handle('tick', { schedules: { often: { everyMs: 10_000 } } });
+    expect(await isEmpty()).toBe(false);
+    error = new OrchdError('invalid_argument', 'no tenant');
+    expect(await isEmpty()).toBe(true);
+  });
+
+  it('enqueues a due stored schedule in a process that only serves remote workers', async () => {
+    const storage = new MemoryStorageAdapter();
+    await storage.open();
+    const registry = new HandlerRegistry();
+    const queue = new QueueService(storage, registry);
+    const workers = new RemoteWorkers(storage, registry, queue, null);
+    try {
+      // The broadcast is lost, so the scheduler would not find the schedule before its next poll.
+      jest.spyOn(storage, 'onBroadcast').mockResolvedValue(() => undefined);
+      workers.maintain();
+      await turns();
+      await queue.schedules.put('weekly', { type: 'report', everyMs: WEEK, startAt: Date.now() });
+      await expect(queue.untilEmpty({ timeoutMs: 0 })).rejects.toThrow('1 waiting jobs');
+    } finally {
+      await workers.stop();
+      await storage.close();
+    }
   });
 
   it('continues after a transient error', async () => {

@@ -24,9 +24,15 @@ const OPTION_CHECKS: OptionChecks<UntilEmptyOptions> = {
   signal: is.anything,
 };
 
+/** A part of this process that runs schedules. */
+export interface ScheduleRunner {
+  runSchedules(): Promise<void>;
+}
+
 interface WaitHost {
   readonly storage: StorageAdapter;
   readonly pool: { readonly isQuiet: boolean; unserved(): Promise<readonly UnservedJobs[]> } | null;
+  readonly scheduleRunners: Iterable<ScheduleRunner>;
   readonly poller: JobPoller;
   isDraining(): boolean;
 }
@@ -64,8 +70,12 @@ export class EmptyWait {
     const check = async (): Promise<boolean> => {
       assertRunning();
       try {
+        if (!(await this.#isEmpty())) return false;
+        // A stored schedule may be due, and one with `overlap: 'skip'` enqueues its next job only after the previous job has finished.
+        await Promise.all(Array.from(this.host.scheduleRunners, (runner) => runner.runSchedules()));
+        assertRunning();
         // The counts are atomic, but pauses, parents and listeners are read separately. The second pass notices a change in between.
-        return (await this.#isEmpty()) && (await this.#isEmpty());
+        return await this.#isEmpty();
       } catch (error) {
         assertRunning();
         if (isTransient(error)) return false;
