@@ -131,7 +131,8 @@ export class QueueService {
     this.#live = new LiveWatches(storage, waits, this.#log);
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
     this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
-    this.#edits = new JobEdits(storage, this.#jobs, middleware);
+    this.#cancelledRuns = new CancelledRuns(storage, this.#log);
+    this.#edits = new JobEdits(storage, this.#jobs, middleware, this.#cancelledRuns);
     this.#results = new JobResults({
       waits,
       jobs: this.#jobs,
@@ -140,13 +141,12 @@ export class QueueService {
       waitFor: (id, how) => this.waitFor(id, how),
       isDraining: () => this.#draining,
     });
-    this.#cancelledRuns = new CancelledRuns(storage, this.#log);
     this.#bulk = {
       storage,
       cancel: (id, options) => this.cancel(id, options),
       delete: async (job, states) => {
         const isDeleted = await storage.deleteJob(job.id, { states });
-        if (isDeleted) await this.#cancelledRuns.remove(job.id, job);
+        if (isDeleted) await this.#cancelledRuns.removeUnlessStarted(job);
         return isDeleted;
       },
       runNow: (job) => this.#edits.runNow(job.id, job),

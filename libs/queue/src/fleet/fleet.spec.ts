@@ -106,7 +106,7 @@ describe('the schedules that workers declare', () => {
     expect(await api.schedules.get('report:hourly')).toEqual(await worker.queue.schedules.get('report:hourly'));
     const { id } = await new QueueService(storage, registryOf([])).schedules.run('report:hourly');
     expect(await api.get(id)).toMatchObject({ type: 'report', payload: { full: true }, priority: 3 });
-    await expect(api.schedules.pause('report:hourly')).rejects.toThrow("is declared in its handler's code");
+    await expect(api.schedules.delete('report:hourly')).rejects.toThrow("is declared in its handler's code");
     await expect(api.schedules.put('report:hourly', { type: 'quick', ...hourly })).rejects.toThrow("is declared in its handler's code");
   });
 

@@ -6,6 +6,7 @@ import { payloadText, type JobRequest } from '../job/job-request.js';
 import { toJob, type Job } from '../job/job.js';
 import type { EnqueueChain } from '../middleware/chain.js';
 import { changeWait, getIfAllowed } from '../saved/wait-changes.js';
+import type { CancelledRuns } from '../schedule/cancelled-runs.js';
 import { renewIfOverdue } from '../worker-pool/expiry.js';
 import { startOver } from './start-over.js';
 
@@ -18,6 +19,7 @@ export class JobEdits {
     private readonly storage: StorageAdapter,
     private readonly jobs: JobFactory,
     private readonly middleware: EnqueueChain,
+    private readonly cancelledRuns: CancelledRuns,
   ) {}
 
   async update<P>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
@@ -26,7 +28,10 @@ export class JobEdits {
     const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);
     const write = async (update: JobUpdate): Promise<JobRecord> => {
       const move = (): Promise<JobRecord> => this.storage.updateJob(id, update);
-      return update.runAt === undefined ? move() : changeWait(this.storage, job, checkUpdate(update).runAt!, move);
+      if (update.runAt === undefined) return move();
+      const moved = await changeWait(this.storage, job, checkUpdate(update).runAt!, move);
+      await this.cancelledRuns.afterMove(moved);
+      return moved;
     };
     if (payload === undefined) return toJob(await write(change));
     if (job && (await this.jobs.checkReplacement(job, payload))) {
@@ -46,11 +51,13 @@ export class JobEdits {
     });
   }
 
-  runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
-    return changeWait(this.storage, job, 0, async () => {
+  async runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
+    const promoted = await changeWait(this.storage, job, 0, async () => {
       const mayExpire = this.jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
       if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.jobs.optionsOf({ type }).expireAfterMs);
       return this.storage.promote(id);
     });
+    await this.cancelledRuns.add(promoted);
+    return promoted;
   }
 }

@@ -10,9 +10,11 @@ import { cancelJob } from '../management/cancel-tree.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { endProblem, portableCron } from '../recurrence/timing.js';
-import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
+import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import { CancelledRuns } from './cancelled-runs.js';
 import { FleetDeclarations } from './fleet-declarations.js';
+import { isAsPlanned, PausedSchedules } from './paused-schedules.js';
+import { SCHEDULE_CHANNEL } from './stored-schedule.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
 const MAX_SLEEP_MS = 60_000;
@@ -60,18 +62,22 @@ interface Plan {
   isConfirmed: boolean;
   /** Whether middleware sends its jobs to another queue. */
   isRouted: boolean;
+  /** Whether the current pause has been logged. */
+  isPauseLogged: boolean;
 }
 
 /**
  * Keeps the next job of every declared schedule in the queue as a delayed job, so that it survives restarts. Every process that runs the
  * handler does this. The job's ID contains the time of the run, so the storage deduplicates their requests.
  */
-export class DeclaredScheduler extends PeriodicService {
+export class DeclaredScheduler extends NotifiedService {
   protected readonly name = 'scheduler';
-  protected override readonly ticksAtStart = true;
   readonly #plans: Plan[] = [];
   readonly #types = new Set<string>();
   readonly #cancelled: CancelledRuns;
+  readonly #pauses: PausedSchedules;
+  /** The schedules that were paused or resumed since their last tick started. */
+  readonly #announced = new Set<string>();
   readonly #fleet: FleetDeclarations;
   /** When all jobs are next confirmed and compared with their declarations, in monotonic ms. */
   #reviewMs: number;
@@ -79,12 +85,13 @@ export class DeclaredScheduler extends PeriodicService {
   /** @param serves whether this process has workers for a queue. Schedules of other queues are left to the processes that do. */
   constructor(
     settings: PeriodicSettings & { readonly owner: string },
-    private readonly storage: StorageAdapter,
+    storage: StorageAdapter,
     private readonly events: JobEvents,
     private readonly queue: ScheduledQueue,
     private readonly serves: (queue: string) => boolean,
   ) {
-    super(settings);
+    super(settings, storage, SCHEDULE_CHANNEL);
+    this.#pauses = new PausedSchedules(storage);
     this.#cancelled = new CancelledRuns(storage, this.log);
     this.#fleet = new FleetDeclarations(storage, settings.owner, this.log);
     this.#reviewMs = this.clock.monoMs() + MAX_SLEEP_MS;
@@ -112,6 +119,7 @@ export class DeclaredScheduler extends PeriodicService {
         isBehind: false,
         isConfirmed: false,
         isRouted: false,
+        isPauseLogged: false,
       });
     }
     this.hasten();
@@ -129,12 +137,24 @@ export class DeclaredScheduler extends PeriodicService {
     return Math.min(...untilNext, Math.max(0, this.#reviewMs - this.clock.monoMs()));
   }
 
-  protected async tick(): Promise<void> {
+  protected async tick(signal: AbortSignal): Promise<void> {
+    // Planning does not wait for the subscription, because a run that became due in the meantime would be lost.
+    const listening = this.listen(signal, (name) => this.#noteAnnouncement(name));
+    await this.#planAll().finally(() => listening);
+  }
+
+  #noteAnnouncement(name: string): boolean {
+    const isOwn = this.#plans.some((plan) => plan.name === name);
+    if (isOwn) this.#announced.add(name);
+    return isOwn;
+  }
+
+  async #planAll(): Promise<void> {
     const isReview = this.clock.monoMs() >= this.#reviewMs;
     if (isReview) this.#reviewMs = this.clock.monoMs() + MAX_SLEEP_MS;
     const outcomes = await Promise.allSettled(
       this.#plans.map(async (plan) => {
-        const confirms = isReview || plan.isBehind;
+        const confirms = this.#announced.delete(plan.name) || isReview || plan.isBehind;
         plan.isBehind = true;
         let isPlanned = await this.#keepPlanned(plan, confirms);
         // The job may have become due while it was being confirmed.
@@ -161,7 +181,8 @@ export class DeclaredScheduler extends PeriodicService {
     }
     if (recurrence.skipsOverlap && plan.plannedAt === next && next - now <= LAST_CHECK_MS) {
       if (await this.#hasManualRun(plan)) {
-        await this.#withdraw(plan, recurrence.idAt(next), 'a manual run is unfinished');
+        const skippedId = recurrence.idAt(next);
+        if (isAsPlanned(await this.queue.get(skippedId))) await this.#withdraw(plan, skippedId, 'a manual run is unfinished');
         return false;
       }
       plan.checkedAt = next;
@@ -251,13 +272,13 @@ export class DeclaredScheduler extends PeriodicService {
   /** Finds the jobs of the schedule that are not due soon. Another version of the schedule may have enqueued them. */
   async #replaceable(recurrence: Recurrence, now: number): Promise<Job[]> {
     const { jobs } = await this.queue.list({ ...recurrence.idsAfter(now + IMMINENT_MS), limit: PAGE, brief: true });
-    return jobs.filter((job) => job.id === recurrence.idAt(job.runAt) && job.type === recurrence.type && job.state === 'delayed');
+    return jobs.filter((job) => job.id === recurrence.idAt(job.runAt) && job.type === recurrence.type && isAsPlanned(job));
   }
 
-  /** Enqueues a run unless it was cancelled. Resolves with false if the run already has a job from a different request. */
+  /** Enqueues a run unless it is paused or cancelled. Resolves with false if the run already has a job from a different request. */
   async #enqueue(plan: Plan, runAt: number, sentAs?: JobRequest): Promise<boolean> {
     const id = plan.recurrence.idAt(runAt);
-    if (await this.#keepCancelled(id)) return true;
+    if ((await this.#keepPaused(plan, id)) || (await this.#keepCancelled(id))) return true;
     try {
       const request = withRunId({ ...plan.recurrence.job, runAt }, id, plan.handler);
       const outcome = (await this.queue.enqueue(request, { validate: false, sentAs })) as EnqueueOutcome | undefined;
@@ -269,7 +290,21 @@ export class DeclaredScheduler extends PeriodicService {
     }
   }
 
-  /** Resolves with whether the run was cancelled. A worker of version 0.6.0 or earlier enqueues such a run again after pruning. */
+  /** Resolves with whether the schedule is paused. A worker of version 0.7.0 or earlier enqueues its runs anyway. */
+  async #keepPaused(plan: Plan, id: string): Promise<boolean> {
+    const isPaused = await this.#pauses.has(plan.name);
+    if (isPaused && !plan.isPauseLogged) this.log.warn(`schedule '${plan.name}': it is paused, and does not run until it is resumed`);
+    plan.isPauseLogged = isPaused;
+    if (!isPaused || !isAsPlanned(await this.queue.get(id))) return isPaused;
+    // The cancelled job stays, so that the older worker cannot enqueue it again.
+    await this.#cancel(id);
+    if (await this.#pauses.has(plan.name)) return true;
+    // The schedule was resumed in the meantime, so the run needs a new job.
+    await this.storage.forget(id).catch(ignore('not_finished', 'not_found'));
+    return false;
+  }
+
+  /** Resolves with whether the run has a record. A worker of version 0.6.0 or earlier enqueues such a run again after pruning. */
   async #keepCancelled(id: string): Promise<boolean> {
     const createdAt = await this.#cancelled.find(id);
     if (createdAt === null) return false;

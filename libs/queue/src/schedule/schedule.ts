@@ -1,8 +1,10 @@
 import type { JobMeta, JobRecord, JobState, StorageAdapter } from '@orchd/storage/core';
+import { parseRunId } from '@orchd/storage/internal';
 import type { HandlerOptions } from '../handler/handler.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, jobOptionsOf, type ScheduleJobOptions, type ScheduleOverlap } from '../recurrence/job-schedule.js';
 import { endProblem, lastRuns, readTiming, windowOf } from '../recurrence/timing.js';
+import { cancelledRunIds } from './cancelled-runs.js';
 import { ON_TIME_MS, type MissedRuns, type StoredSchedule } from './stored-schedule.js';
 
 const RECENT_RUNS = 5;
@@ -14,7 +16,7 @@ const DAY_MS = 86_400_000;
 export interface Schedule extends ScheduleJobOptions {
   /** The name of a stored schedule, or `type:name` for one that a handler declares. */
   readonly name: string;
-  /** A schedule from `code` can be changed only by a deploy. */
+  /** A schedule from `code` can be paused and resumed, but only a deploy can change it. */
   readonly source: 'stored' | 'code';
   readonly type: string;
   /** The configured queue, or null to use the handler's. See `effectiveQueue`. */
@@ -63,7 +65,9 @@ export interface ScheduleRun {
 }
 
 /** The job of one run, with the scheduled time from its ID. `runAt` would not do, because a retry changes it. */
-export interface RunJob extends Pick<JobRecord, 'id' | 'state' | 'queue' | 'type'> {
+export interface RunJob extends Partial<Pick<JobRecord, 'queue' | 'type' | 'starts'>> {
+  readonly id: string;
+  readonly state: JobState | 'deleted';
   readonly at: number;
 }
 
@@ -90,10 +94,15 @@ export async function findRunJobs(storage: StorageAdapter, name: string, schedul
   // A close bound keeps the jobs of a schedule such as `user:42` out of the page for `user`.
   const until = new Date(Math.max(now, schedule.nextAt ?? now) + DAY_MS).toISOString();
   const { jobs } = await storage.list({ order: 'newest', cursor: prefix + until, limit: RECENT_RUNS + 1, brief: true });
-  return jobs.flatMap(({ id, state, queue, type }) => {
-    const at = Date.parse(id.slice(prefix.length));
-    return id === prefix + new Date(at).toJSON() ? [{ id, state, queue, type, at }] : [];
-  });
+  const recorded = isDeclared(schedule) ? await cancelledRunIds(storage, name) : [];
+  const pruned = recorded.filter((id) => id < prefix + until && !jobs.some((job) => job.id === id));
+  return [...jobs, ...pruned.map((id) => ({ id, state: 'deleted' as const }))]
+    .flatMap((job) => {
+      const run = parseRunId(job.id);
+      return run && `${run.schedule}:` === prefix ? [{ ...job, at: run.at }] : [];
+    })
+    .sort((a, b) => b.at - a.at)
+    .slice(0, RECENT_RUNS + 1);
 }
 
 /** Combines a schedule's definition with what its jobs show. */
@@ -154,28 +163,40 @@ function storedStatus(name: string, stored: StoredSchedule, context: StatusConte
   return { nextAt, lastAt, runs, warnings };
 }
 
-/** Nothing is stored about a declared schedule, so its history is derived from its jobs. */
-function declaredStatus({ request, nextAt }: StoredSchedule, { now, jobs }: StatusContext): Status {
-  if (jobs === null) return { nextAt, lastAt: null, runs: [], warnings: [] };
+/** The history of a declared schedule is not stored, so it is derived from its jobs. */
+function declaredStatus({ request, nextAt, paused }: StoredSchedule, { now, jobs }: StatusContext): Status {
+  if (jobs === null) return { nextAt: paused ? null : nextAt, lastAt: null, runs: [], warnings: [] };
   const next = readTiming(request);
-  const past = jobs.filter(({ at, state }) => at <= now || state !== 'delayed');
+  const past = jobs.filter(({ at, state, starts }) => at <= now || state !== 'delayed' || starts !== 0);
   const runs = past.map(toRun);
   for (const [i, { at, state }] of jobs.entries()) {
-    // Dead and cancelled jobs can outlive later ones, so a gap after them proves nothing. Neither does a job of an earlier timing.
-    if (state === 'dead' || state === 'cancelled' || next(at - 1) !== at) continue;
+    // Records and dead or cancelled jobs can outlive later jobs, so a gap after them proves nothing. Neither does an earlier timing's job.
+    if (state === 'deleted' || state === 'dead' || state === 'cancelled' || next(at - 1) !== at) continue;
     const until = Math.min(now - PLANNING_MS, (jobs[i - 1]?.at ?? Infinity) - 1);
     if (until > at) runs.push(...lastRuns(next, 1, at, until).map(skipped));
+  }
+  const lastAt = past.find(({ at }) => at <= now)?.at ?? null;
+  if (paused) {
+    const waiting = jobs.filter(({ state, starts }) => starts === 0 && (state === 'delayed' || state === 'ready'));
+    return { nextAt: null, lastAt, runs, warnings: waiting.map(waitingDespitePause) };
   }
   let upcoming = next(now);
   while (past.some(({ at }) => at === upcoming)) upcoming = next(upcoming);
   const isPlanned =
-    upcoming === Infinity || jobs.some(({ at }) => at > now - PLANNING_MS) || (request.overlap === 'skip' && jobs.some(isUnfinished));
+    upcoming === Infinity ||
+    jobs.some(({ at }) => at > now - PLANNING_MS) ||
+    (request.overlap === 'skip' && jobs.some(({ state }) => state !== 'deleted' && isUnfinished({ state })));
   return {
     nextAt: Number.isFinite(upcoming) ? upcoming : null,
-    lastAt: past.find(({ at }) => at <= now)?.at ?? null,
+    lastAt,
     runs,
     warnings: isPlanned ? [] : ['The next run has no job yet: earlier jobs are still waiting, or no process has workers for its queue.'],
   };
+}
+
+function waitingDespitePause({ id }: RunJob): string {
+  const causes = 'It was already due, was moved, or comes from a worker of version 0.7.0 or earlier.';
+  return `The job ${id} is waiting although the schedule is paused. ${causes} Cancel it to skip the run.`;
 }
 
 function isOverdue(nextAt: number | null, now: number): boolean {

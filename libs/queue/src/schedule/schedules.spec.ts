@@ -165,7 +165,7 @@ describe('Stored schedules', () => {
       { name: 'report:hourly', source: 'code', nextAt: at(1) },
     ]);
     expect(await storage.get((await schedules.run('report:hourly')).id)).toMatchObject({ payload: '"declared"' });
-    await expect(schedules.pause('report:hourly')).rejects.toMatchObject({ field: 'name' });
+    await expect(schedules.delete('report:hourly')).rejects.toMatchObject({ field: 'name' });
   });
 
   const outcomes = (schedule: Schedule | null | undefined) => schedule?.recentRuns?.map((run) => [(run.at - at(0)) / HOUR, run.state]);

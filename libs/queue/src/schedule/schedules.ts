@@ -10,6 +10,7 @@ import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { manualRunId } from '../recurrence/job-schedule.js';
 import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
 import { declaredSchedules } from './declared-scheduler.js';
+import { PausedSchedules } from './paused-schedules.js';
 import { findRunJobs, idPrefix, isDeclared, toSchedule, type RunJob, type Schedule } from './schedule.js';
 import {
   checkedRequest,
@@ -64,13 +65,16 @@ const JUST_STARTED_MS = 10_000;
 /** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
   readonly #ignored = new IgnoredOptions({ warn: (message) => this.host.warn?.(message) });
+  readonly #pauses: PausedSchedules;
   #reported: { readonly readMs: number; readonly schedules: readonly DeclaredSchedule[] } | undefined;
 
   static {
     rejectTransactions(this.prototype, ['put', 'pause', 'resume', 'delete', 'run']);
   }
 
-  constructor(private readonly host: SchedulesHost) {}
+  constructor(private readonly host: SchedulesHost) {
+    this.#pauses = new PausedSchedules(host.storage);
+  }
 
   /**
    * Lists all stored schedules and those that this process or a running worker declares, sorted by name. `recentRuns` is looked up for the first 200
@@ -140,7 +144,10 @@ export class Schedules {
     return { ...(await this.#describe(name, after)), created: before === null };
   }
 
-  /** Stops the schedule from enqueuing jobs until it is resumed. Rejects with `not_found`. */
+  /**
+   * Stops the schedule from enqueuing jobs until it is resumed. For a schedule that is declared in code, it also deletes the next job, unless
+   * that job is due or was moved. Such a pause survives deploys, but workers of version 0.7.0 or earlier ignore it. Rejects with `not_found`.
+   */
   pause(name: string): Promise<Schedule> {
     return this.#setPaused(name, true);
   }
@@ -182,6 +189,11 @@ export class Schedules {
   }
 
   async #setPaused(name: string, paused: boolean): Promise<Schedule> {
+    const found = mustExist(name, await this.#find(name));
+    if (isDeclared(found)) {
+      await this.#pauses[paused ? 'pause' : 'resume'](name, this.host.clock.wallMs());
+      return this.#describe(name, { ...found, paused });
+    }
     const { after } = await this.#change(name, (stored, now) => {
       const old = mustExist(name, stored);
       if (old.paused === paused) return old;
@@ -191,7 +203,7 @@ export class Schedules {
   }
 
   async #select(query: SchedulePageQuery): Promise<NamedSchedule[]> {
-    return findSchedules(this.host.storage, query.overdue ? [] : await this.#declared(), this.host.clock.wallMs(), query);
+    return findSchedules(this.host.storage, query.overdue ? [] : await this.#declaredWithPauses(), this.host.clock.wallMs(), query);
   }
 
   async #describeWithRuns(schedules: readonly NamedSchedule[]): Promise<Schedule[]> {
@@ -230,7 +242,7 @@ export class Schedules {
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const record = await this.#record(name);
       if (record === undefined && name.includes(':') && (await this.#declared(REUSE_HEARTBEATS_MS)).has(name))
-        throw new InvalidArgumentError('name', `${name} is declared in its handler's code. Change it there, or pause its queue`);
+        throw new InvalidArgumentError('name', `${name} is declared in its handler's code. Change it there, or pause it`);
       const before = record === undefined ? null : decodeSchedule(record);
       const after = decide(before, clock.wallMs());
       if (after === before) return { before, after };
@@ -246,7 +258,7 @@ export class Schedules {
   async #find(name: string): Promise<StoredSchedule | null> {
     const record = await this.#record(name);
     if (record !== undefined) return decodeSchedule(record);
-    return name.includes(':') ? ((await this.#declared()).get(name) ?? null) : null;
+    return name.includes(':') ? ((await this.#declaredWithPauses()).get(name) ?? null) : null;
   }
 
   async #record(name: string): Promise<ScheduleRecord | undefined> {
@@ -254,6 +266,12 @@ export class Schedules {
     // The name of a declared schedule can be longer than the storage accepts.
     if (name.includes(':') && !SCHEDULE_PATTERN.test(name)) return undefined;
     return (await this.host.storage.schedules({ name }))[0];
+  }
+
+  async #declaredWithPauses(): Promise<Map<string, StoredSchedule>> {
+    const declared = await this.#declared();
+    const paused = new Set(declared.size > 0 ? await this.#pauses.names() : []);
+    return new Map([...declared].map(([name, schedule]) => [name, { ...schedule, paused: paused.has(name) }]));
   }
 
   /** If processes disagree about a schedule, this process decides, and otherwise the worker that has started last. */

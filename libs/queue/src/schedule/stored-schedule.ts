@@ -6,7 +6,10 @@ import { nextTurn } from '../real-timers.js';
 import { checkOverlap, JOB_OPTIONS, jobOptionsOf, type JobSchedule } from '../recurrence/job-schedule.js';
 import { firstRuns, lastRuns, portableCron, readTiming, windowOf } from '../recurrence/timing.js';
 
-/** A message on this channel is the time of a run that a change has brought close, in epoch ms. */
+/**
+ * A message on this channel is the time of a run that a change has brought close, in epoch ms, or the name of a declared schedule that was
+ * paused or resumed.
+ */
 export const SCHEDULE_CHANNEL = 'schedules';
 
 /**
