@@ -1,4 +1,5 @@
-// Deploys of declared schedules, on one memory storage and a manual clock. Nothing depends on real time, so a seed repeats its deploys.
+// Deploys of declared schedules and operators' actions on them, on one memory storage and a manual clock. Nothing depends on real time, so
+// a seed repeats its sequences.
 import { setImmediate } from 'node:timers/promises';
 import { createQueue, OrchdError, type Job, type Queue } from 'orchd';
 import { MemoryStorageAdapter } from 'orchd/storage/memory';
@@ -69,9 +70,9 @@ class Deployment {
     this.cancelled.add(id);
   }
 
-  async pass(steps: number): Promise<void> {
+  async pass(steps: number, stepMs = STEP_MS): Promise<void> {
     for (let step = 0; step < steps; step++) {
-      this.clock.advance(STEP_MS);
+      this.clock.advance(stepMs);
       await this.#settle();
     }
   }
@@ -145,6 +146,135 @@ it(
       for (let deploy = 0; deploy < DEPLOYS; deploy++)
         broken.push(...brokenRules(await play(random)).map((rule) => `deploy ${deploy}: ${rule}`));
       expect(broken).toEqual([]);
+    }),
+  DEPLOYS * 3000,
+);
+
+const RUN_ACTIONS = ['cancel', 'run now', 'move', 'move back', 'prune', 'purge', 'deploy', 'wait'] as const;
+const PAUSE_ACTIONS = ['pause', 'pause and outage', 'resume', 'resume', 'older worker'] as const;
+type Action = (typeof RUN_ACTIONS | typeof PAUSE_ACTIONS)[number];
+
+/** Acts on the next run of one schedule, and predicts from these actions which runs happen. */
+class Operator {
+  readonly #expected: string[] = [];
+  readonly #changes = new Map<string, 'cancelled' | 'moved'>();
+  #isPaused = false;
+
+  constructor(
+    private readonly fleet: Deployment,
+    private worker: Worker,
+    private readonly random: SeededRandom,
+  ) {}
+
+  async act(action: Action): Promise<unknown> {
+    const { queue, declared } = this.worker;
+    const { id, at } = this.#next();
+    const state = (await queue.get(id))?.state;
+    switch (action) {
+      case 'prune':
+        return (state === 'done' || state === 'cancelled') && this.fleet.storage.forget(id);
+      case 'purge':
+        if (state === 'cancelled') this.#changes.delete(id);
+        return queue.purge({ states: ['done', 'cancelled'] });
+      case 'deploy':
+        return this.#deploy(0);
+      case 'wait':
+        return this.pass(this.random.between(1, 30));
+      case 'pause and outage':
+        await this.act('pause');
+        return this.#deploy(PERIOD_MS / STEP_MS);
+      case 'pause':
+      case 'resume':
+        this.#isPaused = action === 'pause';
+        return queue.schedules[action](`pay:${declared.name}`);
+      case 'older worker':
+        return !state && !this.#changes.has(id) && queue.enqueue({ type: 'pay', id, runAt: at, payload: declared.payload });
+      default:
+        return state === 'delayed' && this.#changeJob(action);
+    }
+  }
+
+  async pass(steps: number): Promise<void> {
+    for (let step = 0; step < steps; step++) {
+      const { id, at } = this.#next();
+      // Workers confirm a job in the middle of the last step before it is due.
+      await this.fleet.pass(2, STEP_MS / 2);
+      const happens = this.#changes.has(id) ? this.#changes.get(id) === 'moved' : !this.#isPaused;
+      if (happens && at === this.fleet.clock.wallMs()) this.#expected.push(id);
+    }
+  }
+
+  async wrongAnnouncement(): Promise<string[]> {
+    const { id, at } = this.#next();
+    const isUsedUp = this.#changes.get(id) === 'cancelled' || this.fleet.runs.some((job) => job.id === id);
+    const expected = this.#isPaused ? null : at + (isUsedUp ? PERIOD_MS : 0);
+    const [schedule] = await this.worker.queue.schedules.list();
+    return schedule?.nextAt === expected ? [] : [`announced ${schedule?.nextAt} instead of ${expected}`];
+  }
+
+  /** Lets the changed runs become due, and resolves with those that did not happen as often as predicted. */
+  async finish(): Promise<string[]> {
+    await this.pass((this.#next().at + PERIOD_MS / 2 - this.fleet.clock.wallMs()) / STEP_MS);
+    await this.fleet.stop(this.worker, 'stop');
+    const ran = this.fleet.runs.map(({ id }) => id);
+    return [...new Set([...ran, ...this.#expected])].flatMap((id) => {
+      const count = ran.filter((other) => other === id).length;
+      return count === Number(this.#expected.includes(id)) ? [] : [`${id} ran ${count} times`];
+    });
+  }
+
+  #changeJob(action: 'cancel' | 'run now' | 'move' | 'move back'): Promise<Job> {
+    const { queue } = this.worker;
+    const { id, at } = this.#next();
+    if (action === 'move back') this.#changes.delete(id);
+    else this.#changes.set(id, action === 'cancel' ? 'cancelled' : 'moved');
+    if (action === 'cancel') return queue.cancel(id);
+    if (action === 'run now') return queue.runNow(id);
+    return queue.update(id, { runAt: at + (action === 'move' ? this.random.pick([-30, -10, 10]) * STEP_MS : 0) });
+  }
+
+  async #deploy(outageSteps: number): Promise<void> {
+    const { declared } = this.worker;
+    await this.fleet.stop(this.worker, this.random.pick(['stop', 'kill'] as const));
+    await this.pass(outageSteps);
+    this.worker = await this.fleet.start({ ...declared, payload: declared.payload + 1 });
+  }
+
+  #next(): { readonly id: string; readonly at: number } {
+    const at = nextRun(this.worker.declared, this.fleet.clock.wallMs());
+    return { id: idAt(this.worker.declared, at), at };
+  }
+}
+
+async function operate(random: SeededRandom, actions: readonly Action[]): Promise<string[]> {
+  const fleet = new Deployment();
+  await fleet.storage.open();
+  const operator = new Operator(fleet, await fleet.start({ name: 'first', offsetMs: 0, payload: 0 }), random);
+  const broken: string[] = [];
+  for (const action of actions) {
+    await operator.act(action);
+    await operator.pass(1);
+    broken.push(...(await operator.wrongAnnouncement()));
+  }
+  broken.push(...(await operator.finish()));
+  await fleet.storage.close();
+  return broken;
+}
+
+it.each<[string, readonly Action[]]>([
+  ['change runs', RUN_ACTIONS],
+  ['also pause the schedule', [...RUN_ACTIONS, ...PAUSE_ACTIONS]],
+])(
+  'announces the next run, and performs each run once unless it is skipped, while operators %s',
+  (_, choices) =>
+    seeded(async (random) => {
+      const failures: string[] = [];
+      for (let sequence = 0; sequence < DEPLOYS; sequence++) {
+        const actions = Array.from({ length: 16 }, () => random.pick(choices));
+        const broken = new Set(await operate(random, actions));
+        if (broken.size > 0) failures.push(`${actions.join(', ')}: ${[...broken].join('; ')}`);
+      }
+      expect(failures).toEqual([]);
     }),
   DEPLOYS * 3000,
 );

@@ -271,6 +271,72 @@ describe('Declared schedules', () => {
     expect(await jobs()).toMatchObject([{ id: FIRST, state: 'cancelled' }]);
   });
 
+  it('replace the job of a run that was moved and moved back', async () => {
+    await start(another(NIGHTLY));
+    for (const hour of [2, 3]) await fixture.queue.update(FIRST, { runAt: Date.UTC(2030, 0, 1, hour) });
+    await start(another({ nightly: { ...NIGHTLY.nightly, payload: 'new' } }));
+    expect(await jobs()).toMatchObject([{ id: FIRST, payload: '"new"' }]);
+  });
+
+  it('do not withdraw a run that was started early because of a manual run', async () => {
+    fixture.handle('report', { schedules: { nightly: { ...NIGHTLY.nightly, overlap: 'skip' } } });
+    await start();
+    await fixture.queue.runNow(FIRST);
+    await fixture.entry(1);
+    await fixture.queue.schedules.run('report:nightly');
+    const cancel = jest.spyOn(fixture.storage, 'cancel');
+    fixture.clock.jumpWall(3 * HOUR - 60_100);
+    await minutes(1);
+    expect(cancel).not.toHaveBeenCalled();
+  });
+
+  it('cannot be paused on a storage without shared records', async () => {
+    fixture.handle('report', { schedules: NIGHTLY });
+    await expect(fixture.queue.schedules.pause('report:nightly')).rejects.toMatchObject({ field: 'name' });
+  });
+
+  describe('while paused', () => {
+    const NAME = 'report:nightly';
+
+    beforeEach(async () => {
+      fixture.handle('report', { schedules: NIGHTLY });
+      jest.replaceProperty(fixture.storage, 'capabilities', { ...fixture.storage.capabilities, records: true });
+      await fixture.queue.schedules.pause(NAME);
+    });
+
+    it('log the pause once, and get a job as soon as they are resumed', async () => {
+      const warn = jest.fn();
+      await start(another(NIGHTLY, {}, { log: { ...silentLog, warn } }));
+      await minutes(2);
+      expect(warn.mock.calls).toEqual([[expect.stringContaining(`'${NAME}': it is paused`)]]);
+      expect(await ids()).toEqual([]);
+      await fixture.queue.schedules.resume(NAME);
+      await until(async () => (await ids()).includes(FIRST), 'the job');
+    });
+
+    it('are resumed without a warning about the job that workers have yet to enqueue', async () => {
+      expect(await fixture.queue.schedules.resume(NAME)).toMatchObject({ paused: false, nextAt: Date.UTC(2030, 0, 1, 3), warnings: [] });
+    });
+
+    it('warn about a waiting job until it is cancelled', async () => {
+      await fixture.enqueueRaw({ id: FIRST, type: 'report', delayMs: 3 * HOUR });
+      expect(await fixture.queue.schedules.get(NAME)).toMatchObject({ nextAt: null, warnings: [expect.stringContaining(FIRST)] });
+      await fixture.queue.cancel(FIRST);
+      expect(await fixture.queue.schedules.get(NAME)).toMatchObject({ warnings: [] });
+    });
+
+    it('keep a run if they are resumed while a worker is cancelling its job', async () => {
+      await fixture.queue.enqueue({ id: FIRST, type: 'report', payload: { full: true }, runAt: Date.UTC(2030, 0, 1, 3) });
+      const cancel = fixture.storage.cancel.bind(fixture.storage);
+      const spy = jest
+        .spyOn(fixture.storage, 'cancel')
+        .mockImplementationOnce((id) => fixture.queue.schedules.resume(NAME).then(() => cancel(id)));
+      await start();
+      expect(spy).toHaveBeenCalled();
+      expect(await jobs()).toMatchObject([{ id: FIRST, state: 'delayed' }]);
+    });
+  });
+
   it('keep their job if workers differ only in routing or removal', async () => {
     const registry = new HandlerRegistry();
     registry.register('report', () => null, { schedules: NIGHTLY });

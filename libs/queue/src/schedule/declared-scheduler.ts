@@ -41,6 +41,15 @@ export interface ScheduledQueue {
   forget?(id: string): Promise<unknown>;
 }
 
+/**
+ * How far a schedule's next run has been prepared.
+ *
+ * - `pending`: the run still has to be compared with the storage. If a tick cannot do that, it is retried soon.
+ * - `planned`: the run has a job, unless it is paused or cancelled.
+ * - `confirmed`: the run has been checked again shortly before it is due.
+ */
+type Stage = 'pending' | 'planned' | 'confirmed';
+
 interface Plan {
   /** The schedule's `type:name`. */
   readonly name: string;
@@ -48,18 +57,15 @@ interface Plan {
   readonly handler: HandlerOptions;
   /** The queue that its jobs go to. */
   readonly queue: string;
-  /** The time of the job that was enqueued last, or -Infinity before the first one. It is Infinity after the last run. */
-  plannedAt: number;
+  stage: Stage;
+  /** The time of the run that was planned last. It is `finished` once the schedule has no more runs. */
+  plannedAt: number | 'none' | 'finished';
   /** The time of the last job that has passed its check for manual runs. */
   checkedAt: number | null;
-  /** The time of the job before that one. It is -Infinity if there is none, and null until it has been looked up. */
-  previousAt: number | null;
+  /** The time of the run before the planned one. */
+  previousAt: number | 'none' | 'unknown';
   /** With `overlap: 'skip'`, the job that the next one is waiting for. */
   unfinishedId: string | null;
-  /** Whether the last tick could not enqueue the next job and must be retried soon. */
-  isBehind: boolean;
-  /** Whether the next job has had its last confirmation. */
-  isConfirmed: boolean;
   /** Whether middleware sends its jobs to another queue. */
   isRouted: boolean;
   /** Whether the current pause has been logged. */
@@ -113,11 +119,10 @@ export class DeclaredScheduler extends NotifiedService {
         handler: options,
         queue,
         unfinishedId: null,
-        plannedAt: -Infinity,
+        stage: 'pending',
+        plannedAt: 'none',
         checkedAt: null,
-        previousAt: null,
-        isBehind: false,
-        isConfirmed: false,
+        previousAt: 'unknown',
         isRouted: false,
         isPauseLogged: false,
       });
@@ -127,10 +132,10 @@ export class DeclaredScheduler extends NotifiedService {
 
   protected intervalMs(): number {
     const now = this.clock.wallMs();
-    const untilNext = this.#plans.map(({ recurrence, isBehind, isConfirmed, plannedAt, checkedAt, unfinishedId }) => {
+    const untilNext = this.#plans.map(({ recurrence, stage, plannedAt, checkedAt, unfinishedId }) => {
       const isCheckAhead = recurrence.skipsOverlap && checkedAt !== plannedAt;
-      if (!isBehind && !isConfirmed) return Math.max(0, plannedAt - now - LAST_CONFIRMATION_MS);
-      if (!isBehind) return Math.max(0, plannedAt - now - (isCheckAhead ? LAST_CHECK_MS : 0));
+      const leadMs = stage === 'planned' ? LAST_CONFIRMATION_MS : isCheckAhead ? LAST_CHECK_MS : 0;
+      if (stage !== 'pending') return typeof plannedAt === 'number' ? Math.max(0, plannedAt - now - leadMs) : MAX_SLEEP_MS;
       // A job that finishes shortly before the next run must not cause that run to be skipped.
       return unfinishedId === null ? RETRY_MS : Math.max(MIN_RETRY_MS, Math.min(RETRY_MS, (recurrence.after(now) - now) / 2));
     });
@@ -154,12 +159,11 @@ export class DeclaredScheduler extends NotifiedService {
     if (isReview) this.#reviewMs = this.clock.monoMs() + MAX_SLEEP_MS;
     const outcomes = await Promise.allSettled(
       this.#plans.map(async (plan) => {
-        const confirms = this.#announced.delete(plan.name) || isReview || plan.isBehind;
-        plan.isBehind = true;
-        let isPlanned = await this.#keepPlanned(plan, confirms);
+        if (this.#announced.delete(plan.name) || isReview) plan.stage = 'pending';
+        await this.#advance(plan);
         // The job may have become due while it was being confirmed.
-        if (isPlanned && plan.plannedAt <= this.clock.wallMs()) isPlanned = await this.#keepPlanned(plan, false);
-        plan.isBehind = !isPlanned;
+        if (plan.stage !== 'pending' && typeof plan.plannedAt === 'number' && plan.plannedAt <= this.clock.wallMs())
+          await this.#advance(plan);
       }),
     );
     if (isReview) outcomes.push(...(await this.#review()));
@@ -168,30 +172,38 @@ export class DeclaredScheduler extends NotifiedService {
     if (failure) throw failure.reason;
   }
 
-  /** Makes sure that the next job is enqueued. Resolves with false if that has to wait. */
-  async #keepPlanned(plan: Plan, confirms: boolean): Promise<boolean> {
+  /** A failure leaves the plan pending. */
+  async #advance(plan: Plan): Promise<void> {
+    const { stage } = plan;
+    plan.stage = 'pending';
+    plan.stage = await this.#keepPlanned(plan, stage);
+  }
+
+  /** Makes sure that the next job is enqueued, and resolves with the stage that the run has reached. */
+  async #keepPlanned(plan: Plan, before: Stage): Promise<Stage> {
     const now = this.clock.wallMs();
     const { recurrence } = plan;
     const next = recurrence.after(now);
     if (next === Infinity) {
       // A version of the schedule with a later `endAt` may have enqueued another job.
-      if (plan.plannedAt === -Infinity) for (const { id } of await this.#replaceable(recurrence, now)) await this.#withdraw(plan, id);
-      plan.plannedAt = Infinity;
-      return true;
+      if (plan.plannedAt === 'none') for (const { id } of await this.#replaceable(recurrence, now)) await this.#withdraw(plan, id);
+      plan.plannedAt = 'finished';
+      return 'confirmed';
     }
     if (recurrence.skipsOverlap && plan.plannedAt === next && next - now <= LAST_CHECK_MS) {
       if (await this.#hasManualRun(plan)) {
         const skippedId = recurrence.idAt(next);
         if (isAsPlanned(await this.queue.get(skippedId))) await this.#withdraw(plan, skippedId, 'a manual run is unfinished');
-        return false;
+        return 'pending';
       }
       plan.checkedAt = next;
     }
-    const isLastConfirmation = next - now <= LAST_CONFIRMATION_MS;
-    if (plan.plannedAt === next && !confirms && plan.isConfirmed === isLastConfirmation) return true;
-    if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan)))) return false;
+    const stage = next - now <= LAST_CONFIRMATION_MS ? 'confirmed' : 'planned';
+    if (plan.plannedAt === next && stage === before) return stage;
+    if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan))))
+      return 'pending';
     const id = recurrence.idAt(next);
-    const existing = plan.plannedAt === -Infinity ? await this.#replaceable(recurrence, now) : [];
+    const existing = plan.plannedAt === 'none' ? await this.#replaceable(recurrence, now) : [];
     const sameRun = existing.find((job) => job.id === id);
     // A job that another version of the schedule has enqueued for this run is replaced. Others are removed once the new job exists.
     const isCurrent = await this.#enqueue(plan, next);
@@ -200,10 +212,9 @@ export class DeclaredScheduler extends NotifiedService {
       await this.#enqueue(plan, next);
     }
     for (const other of existing) if (other !== sameRun) await this.#withdraw(plan, other.id);
-    if (plan.plannedAt !== next && Number.isFinite(plan.plannedAt)) plan.previousAt = plan.plannedAt;
+    if (plan.plannedAt !== next && typeof plan.plannedAt === 'number') plan.previousAt = plan.plannedAt;
     plan.plannedAt = next;
-    plan.isConfirmed = isLastConfirmation;
-    return true;
+    return stage;
   }
 
   /** Repeats the replacement of the start, because a worker of another version may have enqueued its job again before it stopped. */
@@ -252,21 +263,21 @@ export class DeclaredScheduler extends NotifiedService {
 
   /** Checks whether earlier jobs are still waiting, so that a paused or busy queue does not collect hundreds of them. */
   async #hasBacklog(plan: Plan): Promise<boolean> {
-    plan.previousAt ??= await this.#backlogStart(plan);
-    if (plan.previousAt === -Infinity) return false;
+    if (plan.previousAt === 'unknown') plan.previousAt = await this.#backlogStart(plan);
+    if (plan.previousAt === 'none') return false;
     const previous = await this.queue.get(plan.recurrence.idAt(plan.previousAt));
     return previous !== null && previous.runAt <= this.clock.wallMs() && isWaiting(previous);
   }
 
-  /** Returns the time of the oldest job if several were waiting when this process started, and -Infinity otherwise. */
-  async #backlogStart({ recurrence }: Plan): Promise<number> {
+  /** Returns the time of the oldest job if several were waiting when this process started. */
+  async #backlogStart({ recurrence }: Plan): Promise<number | 'none'> {
     const query = { type: recurrence.type, ...recurrence.idsAfter(0), limit: PAGE, brief: true };
     const pages = await Promise.all((['ready', 'delayed'] as const).map((state) => this.queue.list({ ...query, state })));
     const now = this.clock.wallMs();
     const waiting = pages
       .flatMap(({ jobs }) => jobs)
       .filter((job) => job.id === recurrence.idAt(job.runAt) && job.runAt <= now && isWaiting(job));
-    return waiting.length < 2 ? -Infinity : Math.min(...waiting.map(({ runAt }) => runAt));
+    return waiting.length < 2 ? 'none' : Math.min(...waiting.map(({ runAt }) => runAt));
   }
 
   /** Finds the jobs of the schedule that are not due soon. Another version of the schedule may have enqueued them. */

@@ -11,6 +11,7 @@ const RECENT_RUNS = 5;
 /** The scheduler enqueues the next job of a declared schedule within this time. */
 const PLANNING_MS = 5000;
 const DAY_MS = 86_400_000;
+export const NO_JOB_YET = 'The next run has no job yet: earlier jobs are still waiting, or no process has workers for its queue.';
 
 /** A schedule and its current status. Timestamps are epoch ms. A job option is present only if the schedule sets it. */
 export interface Schedule extends ScheduleJobOptions {
@@ -190,7 +191,7 @@ function declaredStatus({ request, nextAt, paused }: StoredSchedule, { now, jobs
     nextAt: Number.isFinite(upcoming) ? upcoming : null,
     lastAt,
     runs,
-    warnings: isPlanned ? [] : ['The next run has no job yet: earlier jobs are still waiting, or no process has workers for its queue.'],
+    warnings: isPlanned ? [] : [NO_JOB_YET],
   };
 }
 

@@ -11,7 +11,7 @@ import { manualRunId } from '../recurrence/job-schedule.js';
 import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
 import { declaredSchedules } from './declared-scheduler.js';
 import { PausedSchedules } from './paused-schedules.js';
-import { findRunJobs, idPrefix, isDeclared, toSchedule, type RunJob, type Schedule } from './schedule.js';
+import { findRunJobs, idPrefix, isDeclared, NO_JOB_YET, toSchedule, type RunJob, type Schedule } from './schedule.js';
 import {
   checkedRequest,
   decodeSchedule,
@@ -192,7 +192,9 @@ export class Schedules {
     const found = mustExist(name, await this.#find(name));
     if (isDeclared(found)) {
       await this.#pauses[paused ? 'pause' : 'resume'](name, this.host.clock.wallMs());
-      return this.#describe(name, { ...found, paused });
+      const schedule = await this.#describe(name, { ...found, paused });
+      // The workers have had no time to enqueue the next job of a resumed schedule.
+      return { ...schedule, warnings: schedule.warnings?.filter((warning) => warning !== NO_JOB_YET) };
     }
     const { after } = await this.#change(name, (stored, now) => {
       const old = mustExist(name, stored);
