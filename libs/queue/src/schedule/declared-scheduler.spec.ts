@@ -318,13 +318,6 @@ describe('Declared schedules', () => {
       expect(await fixture.queue.schedules.resume(NAME)).toMatchObject({ paused: false, nextAt: Date.UTC(2030, 0, 1, 3), warnings: [] });
     });
 
-    it('warn about a waiting job until it is cancelled', async () => {
-      await fixture.enqueueRaw({ id: FIRST, type: 'report', delayMs: 3 * HOUR });
-      expect(await fixture.queue.schedules.get(NAME)).toMatchObject({ nextAt: null, warnings: [expect.stringContaining(FIRST)] });
-      await fixture.queue.cancel(FIRST);
-      expect(await fixture.queue.schedules.get(NAME)).toMatchObject({ warnings: [] });
-    });
-
     it('keep a run if they are resumed while a worker is cancelling its job', async () => {
       await fixture.queue.enqueue({ id: FIRST, type: 'report', payload: { full: true }, runAt: Date.UTC(2030, 0, 1, 3) });
       const cancel = fixture.storage.cancel.bind(fixture.storage);

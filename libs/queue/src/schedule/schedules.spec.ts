@@ -168,6 +168,15 @@ describe('Stored schedules', () => {
     await expect(schedules.delete('report:hourly')).rejects.toMatchObject({ field: 'name' });
   });
 
+  it('warn about the moved job of a paused declared one until that job is cancelled', async () => {
+    const schedules = await start({ schedules: { hourly: { everyMs: HOUR } } });
+    const id = `report:hourly:${new Date(at(1)).toISOString()}`;
+    await storage.updateJob(id, { runAt: at(2) });
+    expect(await schedules.pause('report:hourly')).toMatchObject({ paused: true, nextAt: null, warnings: [expect.stringContaining(id)] });
+    await storage.cancel(id);
+    expect(await schedules.get('report:hourly')).toMatchObject({ paused: true, warnings: [] });
+  });
+
   const outcomes = (schedule: Schedule | null | undefined) => schedule?.recentRuns?.map((run) => [(run.at - at(0)) / HOUR, run.state]);
 
   it('list their queue and the outcome of recent runs, including cancelled, skipped and deleted ones', async () => {
