@@ -314,10 +314,6 @@ describe('Declared schedules', () => {
       await until(async () => (await ids()).includes(FIRST), 'the job');
     });
 
-    it('are resumed without a warning about the job that workers have yet to enqueue', async () => {
-      expect(await fixture.queue.schedules.resume(NAME)).toMatchObject({ paused: false, nextAt: Date.UTC(2030, 0, 1, 3), warnings: [] });
-    });
-
     it('keep a run if they are resumed while a worker is cancelling its job', async () => {
       await fixture.queue.enqueue({ id: FIRST, type: 'report', payload: { full: true }, runAt: Date.UTC(2030, 0, 1, 3) });
       const cancel = fixture.storage.cancel.bind(fixture.storage);

@@ -177,6 +177,13 @@ describe('Stored schedules', () => {
     expect(await schedules.get('report:hourly')).toMatchObject({ paused: true, warnings: [] });
   });
 
+  it('resume a declared one without a warning about the job that workers have yet to enqueue', async () => {
+    const schedules = await start({ schedules: { hourly: { everyMs: HOUR } } });
+    await schedules.pause('report:hourly');
+    await stopAll();
+    expect(await schedules.resume('report:hourly')).toMatchObject({ paused: false, nextAt: at(1), warnings: [] });
+  });
+
   const outcomes = (schedule: Schedule | null | undefined) => schedule?.recentRuns?.map((run) => [(run.at - at(0)) / HOUR, run.state]);
 
   it('list their queue and the outcome of recent runs, including cancelled, skipped and deleted ones', async () => {
