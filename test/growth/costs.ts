@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
 import type { StorageKind } from './meters.js';
-import { DIMENSIONS, HOUR_MS, JOB, type Dimension, type Site } from './site.js';
+import { DIMENSIONS, HOUR_MS, JOB, SCHEDULED_TYPE, type Dimension, type Site } from './site.js';
 
 /** What the cost of a call may grow with, on all storages or on one. */
 type Growth = Partial<Record<StorageKind | 'all', readonly Dimension[]>>;
@@ -41,6 +41,17 @@ const onSchedule =
   (call: Call): Call =>
   (site) =>
     site.queue.schedules.put('daily', SCHEDULE).then(() => call(site));
+
+/** Runs a worker whose schedules are first due after `dueInMs`. Their jobs are deleted, so that every measurement starts without them. */
+const withSchedules =
+  (seconds: number, dueInMs: number): Call =>
+  async (site) => {
+    const plain = { everyMs: HOUR_MS, startAt: Date.now() + dueInMs };
+    await site.withWorker(seconds, undefined, { plain, single: { ...plain, overlap: 'skip' } });
+    const runs = (await site.storage.list({ cursor: SCHEDULED_TYPE, limit: 4 })).jobs.filter(({ queue }) => queue === 'idle');
+    expect(runs.length).toBeGreaterThanOrEqual(2);
+    for (const { id } of runs) await site.queue.delete(id);
+  };
 
 /** Nobody runs the job, so the call gives up after it has read the job. */
 async function enqueueAndWait({ queue }: Site): Promise<void> {
@@ -116,6 +127,9 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ),
 
   ['an idle worker', QUEUES, (site) => site.withWorker(35)],
+  ['an idle worker, starting with schedules', QUEUES, withSchedules(0, HOUR_MS)],
+  ['an idle worker, reviewing its schedules', QUEUES, withSchedules(61, HOUR_MS)],
+  ['an idle worker, planning the next runs', QUEUES, withSchedules(11, 10_000)],
   [
     'an idle worker, pruning after a job',
     NOTHING,

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { createQueue, HandlerRegistry, QueueService, RemoteWorkers, WorkerPool, type Queue } from 'orchd';
+import { createQueue, HandlerRegistry, QueueService, RemoteWorkers, WorkerPool, type HandlerOptions, type Queue } from 'orchd';
 import type { JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { ManualClock } from '@orchd/storage/testing';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';
@@ -13,6 +13,8 @@ export const JOB = { queue: 'own', type: 'noop' };
 /** The payload of the jobs that make up the size. */
 export const FILLER = JSON.stringify('x'.repeat(200));
 export const HOUR_MS = 3_600_000;
+/** The ids of its runs sort before `order-`, so a scan that does not stop after the runs reads those jobs. */
+export const SCHEDULED_TYPE = 'billing';
 const FAILURE = { code: 'failed', message: 'no' } as const;
 const ignore = (): void => undefined;
 const log = { debug: ignore, log: ignore, warn: ignore, error: ignore };
@@ -44,8 +46,9 @@ export class Site {
   /** Adds 30 queues or 1,200 jobs, of which a tenth is delayed or dead. Ten steps exceed the largest budget of a scan, which is 10,000 jobs. */
   async grow(dimension: Dimension): Promise<void> {
     const step = this.#steps++;
+    const idOf = (i: number) => (i % 2 === 1 ? `order-${step}-${i}` : undefined);
     const add = (length: number, options: (i: number) => Partial<NewJob>) =>
-      this.storage.enqueue(Array.from({ length }, (_, i) => ({ ...JOB, payload: FILLER, ...options(i) })));
+      this.storage.enqueue(Array.from({ length }, (_, i) => ({ ...JOB, id: idOf(i), payload: FILLER, ...options(i) })));
     if (dimension === 'queues') await add(300, (i) => ({ queue: `tenant-${step}-${i % 30}` }));
     else if (dimension !== 'finished') await add(1200, (i) => ({ queue: dimension, delayMs: i % 10 === 0 ? HOUR_MS : 0 }));
     else {
@@ -75,11 +78,16 @@ export class Site {
   }
 
   /** Starts a worker for the queue `idle`, lets some seconds pass on its clock, calls `use`, and stops the worker. */
-  async withWorker(seconds: number, use?: (queue: QueueService, processId: string) => Promise<unknown>): Promise<void> {
+  async withWorker(
+    seconds: number,
+    use?: (queue: QueueService, processId: string) => Promise<unknown>,
+    schedules?: HandlerOptions['schedules'],
+  ): Promise<void> {
     const clock = new ManualClock(Date.now());
     const { storage, settled } = tracked(this.storage);
     const registry = new HandlerRegistry(log);
     registry.register(JOB.type, ignore);
+    if (schedules) registry.register(SCHEDULED_TYPE, ignore, { queue: 'idle', schedules });
     const pool = new WorkerPool(storage, registry, { queues: { idle: { workers: 1 } }, clock, log, random: () => 0 });
     const queue = new QueueService(storage, registry, { log }, pool);
     pool.start();

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import {
@@ -86,6 +87,27 @@ function itWaitsForAnotherProcess(place: () => StorageSettings): void {
     const waiting = queue.enqueueAndWait(unique);
     await queue.runNow(((await enqueue.mock.results[0]!.value) as Job).id);
     expect(await waiting).toBe(2);
+  });
+
+  it('runs the schedules that are due before it is empty, and leaves the next job of a declared one', async () => {
+    const timing = { everyMs: WEEK, startAt: Date.now() - 1000 };
+    const idAt = (at: number) => `sync:weekly:${new Date(at).toISOString()}`;
+    // The service behind a remote storage runs the stored schedules.
+    const runsStored = place().storage !== 'remote';
+    const producer = await createQueue({ ...place(), log });
+    queues.push(producer);
+    const run = async (handlers: CreateQueueOptions['handlers']) => {
+      const worker = await createQueue({ ...place(), log, handlers, queues: { timed: 1 } });
+      await worker.untilEmpty({ queue: 'timed' }).finally(() => worker.close());
+    };
+    const handle = jest.fn(() => null);
+    if (runsStored) await producer.schedules.put('weekly', { type: 'report', queue: 'timed', ...timing });
+    await run({ report: { handle, queue: 'timed' } });
+    expect(handle).toHaveBeenCalledTimes(runsStored ? 1 : 0);
+
+    await producer.enqueue({ type: 'sync', queue: 'timed', id: idAt(timing.startAt), runAt: timing.startAt });
+    await run({ sync: { handle: () => setTimeout(100), queue: 'timed', schedules: { weekly: { ...timing, overlap: 'skip' } } } });
+    expect((await producer.list({ type: 'sync' })).jobs).toMatchObject([{ state: 'done' }, { id: idAt(timing.startAt + WEEK) }]);
   });
 
   it('is empty only after a chain of jobs, children, groups and sleeps has run', async () => {
