@@ -206,3 +206,21 @@ it('runs a request once if it is repeated after its job was removed', async () =
   }
   expect(charges).toBe(1);
 });
+
+describe('the period of a run', () => {
+  it.each(['declared', 'stored'])('stays the same when a %s run is retried after midnight', async (source) => {
+    const guide = section('guides/schedules.md', 'Which period a run is for');
+    const { utcDayOf } = await guide.block<{ utcDayOf: (job: orchd.Job) => string }>(0, { orchd });
+    const days: string[] = [];
+    const handle: Handle = (job) => {
+      if (days.push(utcDayOf(job)) === 1) throw new Error('unavailable');
+    };
+    const timing = { cron: '59 23 * * *' };
+    const queue = await open({ report: { handle, backoff: () => 120_000, schedules: source === 'declared' ? { late: timing } : {} } });
+    if (source === 'stored') await queue.schedules.put('late', { type: 'report', ...timing });
+    const [at] = queue.schedules.preview(timing);
+    await queue.advance(at! - queue.clock.wallMs() + 180_000);
+    const day = new Date(at!).toISOString().slice(0, 10);
+    expect(days).toEqual([day, day]);
+  });
+});

@@ -64,7 +64,7 @@ describe('a step that matches every day, next to a restricted day field', () => 
     ['15 7 L * sun/1', '15 7 L * *'],
   ])('runs %s daily with a warning, and strict advises %s for a new schedule', async (cron, advised) => {
     const warnings: string[] = [];
-    const log = { debug: () => undefined, info: () => undefined, error: () => undefined, warn: (line: string) => warnings.push(line) };
+    const log = { debug: () => undefined, error: () => undefined, warn: (line: string) => warnings.push(line) };
     const queue = await createQueue({
       storage: 'memory',
       log,
