@@ -154,8 +154,9 @@ const LIST_ACTIONS: ListActions = {
   act(verb) {
     const { address } = shown!;
     const { ids, isAll } = selection;
+    const selected = [...ids].map((id) => rows?.jobs.find((job) => job.id === id) ?? { id });
     performOnMany(address.queue, (paused) =>
-      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, [...ids], address, paused),
+      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, selected, address, paused),
     );
   },
 };

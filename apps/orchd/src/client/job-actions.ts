@@ -49,6 +49,7 @@ export interface ActionFlags {
   readonly children?: true;
   readonly stopWaiting?: true;
   readonly force?: true;
+  readonly keepScheduled?: true;
   readonly dead?: true;
 }
 
@@ -78,12 +79,17 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
   if (outcome.refused.length > 0) process.exitCode = EXIT.incomplete;
 }
 
-function checkUsage({ all, yes, dryRun, resume, fromStep }: ActionFlags, selection: Selection, ids: readonly string[]): void {
+function checkUsage(
+  { all, yes, dryRun, resume, fromStep, keepScheduled }: ActionFlags,
+  selection: Selection,
+  ids: readonly string[],
+): void {
   if (fromStep !== undefined && (all || ids.length !== 1)) throw new UsageError('--from-step requires exactly one job ID');
   if ((all === true) === ids.length > 0) throw new UsageError('specify either job IDs or --all');
   const [field] = Object.keys(selection) as (keyof Selection)[];
   if (!all && field !== undefined) throw new UsageError(`${SELECTION_FLAGS[field]![0].split(' ')[0]} requires --all`);
   if (!all && dryRun && fromStep === undefined) throw new UsageError('--dry-run requires --all');
+  if (!all && keepScheduled) throw new UsageError('--keep-scheduled requires --all');
   if (resume && !selection.queue) throw new UsageError('--resume requires --all and --queue');
   if (yes && !all && fromStep === undefined) warn('--yes has no effect without --all');
 }
@@ -101,6 +107,7 @@ async function applyToAll(
     children: flags.children && 'true',
     stop_waiting: flags.stopWaiting && 'true',
     force: flags.force && 'true',
+    keep_scheduled: flags.keepScheduled && 'true',
   };
   const query = { state: action.defaultState, ...selection, ...options };
   const bar = new ProgressBar();
@@ -126,6 +133,7 @@ async function applyToAll(
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }
     for (const text of warningTexts(warnings, (jobs) => counted(jobs, 'job'))) warn(text);
+    if (warnings.scheduled_runs) report('--keep-scheduled leaves these runs unchanged');
     if (flags.dryRun)
       return context.answer(
         { ...plan, ...warnings, ...(why && { skipped_by: skippedBy }) },

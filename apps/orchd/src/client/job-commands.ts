@@ -114,6 +114,8 @@ function addAction(jobs: Command, action: JobAction, description: string): Comma
     .option('--all', 'select all matching jobs that exist when the command starts')
     .option('-y, --yes', 'do not ask for confirmation before --all')
     .option('--dry-run', 'only count the jobs that --all would change');
+  if (action !== RETRY)
+    command.option('--keep-scheduled', 'with --all, skip the upcoming runs of schedules in code, but not other scheduled jobs');
   const run = (context: ClientContext<ActionFlags>, ids: string[]): Promise<void> => runJobAction(action, context, ids);
   return clientCommand(addFlags(command, SELECTION_FLAGS), run);
 }

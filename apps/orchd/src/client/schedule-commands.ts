@@ -66,10 +66,16 @@ export function addScheduleCommands(program: Command): void {
   const hasBeen = (state: string) => (schedule: ScheduleDto) => `${schedule.name} is ${state}.\n`;
   const jobId = (job: Pick<JobDto, 'id'>): string => `${job.id}\n`;
   add('show', 'show a schedule with its payload and next three runs', (service, path) => service.get(path), describeSchedule);
-  add('pause', 'stop adding jobs until the schedule is resumed', (service, path) => service.post(`${path}/pause`), hasBeen('paused'));
+  add('pause', 'stop adding jobs until the schedule is resumed', pause, hasBeen('paused'));
   add('resume', 'continue with the next run', (service, path) => service.post(`${path}/resume`), describeSchedule);
   add('run', 'add an extra job now, and print its ID', (service, path) => service.post(`${path}/run`, {}, {}), jobId);
   add('delete', 'delete a schedule, but keep its jobs', (service, path) => service.delete(path), hasBeen('deleted'));
+}
+
+async function pause(service: ServiceClient, path: string): Promise<ScheduleDto> {
+  const schedule = await service.post<ScheduleDto>(`${path}/pause`);
+  for (const warning of schedule.warnings ?? []) warn(warning);
+  return schedule;
 }
 
 /** The service validates the keyword. */

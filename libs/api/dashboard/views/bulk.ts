@@ -43,6 +43,20 @@ export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto
   return call('POST', `${pathOf('jobs', id)}/${verb}`, query);
 }
 
+/**
+ * In a rolling deploy, a step can reach a process of version 0.7.0, which rejects `keep_scheduled`. The step is then repeated without it.
+ *
+ * @param hasRuns whether the count has found scheduled runs to keep, in which case the step fails instead
+ */
+async function requestStep(method: 'GET' | 'POST', verb: Verb, query: Query, hasRuns = false): Promise<BulkStepDto> {
+  try {
+    return await call<BulkStepDto>(method, `bulk/${verb}`, query);
+  } catch (error) {
+    if (hasRuns || !(error instanceof ApiError) || !error.message.includes('keep_scheduled')) throw error;
+    return call(method, `bulk/${verb}`, { ...query, keep_scheduled: undefined });
+  }
+}
+
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */
 export async function countMatches(verb: Verb, filter: Query, { signal, onProgress }: Control): Promise<Plan> {
   const skipped: Skipped = new Map();
@@ -51,7 +65,7 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
   let step: BulkStepDto | undefined;
   do {
     const position: Query = { as_of: step?.as_of, cursor: step?.next_cursor ?? undefined };
-    step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
+    step = await requestStep('GET', verb, { ...filter, ...position, patience_ms: STEP_MS });
     total += step.count;
     addWarnings(warnings, step);
     // In a rolling deploy, a step can reach a process of version 0.3.0, which reports no reasons.
@@ -67,12 +81,13 @@ export async function actOnMatches(
   verb: Verb,
   filter: Query,
   { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
+  hasRuns = false,
 ): Promise<void> {
   let done = 0;
   let cursor: string | null | undefined;
   while (cursor !== null && done < limit && !signal.aborted) {
     const size = Math.min(perSecond, limit - done);
-    const step: BulkStepDto = await call('POST', `bulk/${verb}`, { ...filter, cursor, limit: size, patience_ms: STEP_MS });
+    const step: BulkStepDto = await requestStep('POST', verb, { ...filter, cursor, limit: size, patience_ms: STEP_MS }, hasRuns);
     done += step.count;
     onProgress(done);
     onChanged(step.ids ?? []);

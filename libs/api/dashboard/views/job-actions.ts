@@ -1,8 +1,8 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
-import { asCounted, isCleaningUp, maskText, noticeText } from '@orchd/api/display';
+import { asCounted, isCleaningUp, maskText, noticeText, SKIP_DESCRIPTIONS, warningTexts } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
-import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
+import { actOn, actOnIds, actOnMatches, addSkipped, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
 import { MAX_FAMILY_RETRY, offerToRetryParents, planRetry } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
@@ -74,17 +74,31 @@ export function groupJobs({ queue, type, error }: ErrorGroupDto, all: readonly E
  */
 export async function actOnMatching(verb: Verb, { query, filter }: Matching, paused?: string): Promise<boolean> {
   const counting = progress((counted) => `Counting the matching jobs…${counted > 0 ? ` ${count(counted)} so far` : ''}`);
-  const { asOf, ...plan } = await countMatches(verb, query, counting);
+  const sparing = /delayed|ready/.test(String(query.state)) ? { ...query, keep_scheduled: 'true' } : query;
+  const spared = await countMatches(verb, sparing, counting);
+  const hasRuns = spared.skipped.has(SKIP_DESCRIPTIONS.scheduled_run);
+  // A user who selects only scheduled runs means them. They can also be an application's own jobs with similar ids.
+  const hasOnlyRuns = hasRuns && spared.total === 0 && spared.skipped.size === 1;
+  const { asOf, ...plan } = hasOnlyRuns ? await countMatches(verb, query, counting) : spared;
   if (counting.signal.aborted) return false;
   toast(null);
-  const confirmed = { ...asCounted(verb, query.state, asOf), ...query };
-  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
+  const confirmed = { ...asCounted(verb, query.state, asOf), ...(hasOnlyRuns ? query : sparing) };
+  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits, hasRuns));
 }
 
-export async function actOnSelected(verb: Verb, selected: readonly string[], address: Address, paused?: string): Promise<boolean> {
+export async function actOnSelected(
+  verb: Verb,
+  selected: readonly Pick<JobDto, 'id' | 'pending_run_of'>[],
+  address: Address,
+  paused?: string,
+): Promise<boolean> {
   const skipped: Skipped = new Map();
-  const ids = verb === 'retry' ? await planRetry(selected, address, skipped) : selected;
-  return confirmAndAct({ verb, total: ids.length, skipped, paused }, (limits) => actOnIds(verb, ids, skipped, limits));
+  const hasOnlyRuns = selected.every((job) => job.pending_run_of);
+  const included = selected.filter((job) => hasOnlyRuns || !job.pending_run_of).map(({ id }) => id);
+  for (const { pending_run_of: name } of selected) if (name && !hasOnlyRuns) addSkipped(skipped, `of the schedule ${name}`, 1);
+  const [warning] = hasOnlyRuns ? warningTexts({ scheduled_runs: included }, jobs) : [];
+  const ids = verb === 'retry' ? await planRetry(included, address, skipped) : included;
+  return confirmAndAct({ verb, total: ids.length, skipped, paused, warning }, (limits) => actOnIds(verb, ids, skipped, limits));
 }
 
 async function confirmAndAct(question: Question & { readonly skipped: Skipped }, act: (limits: Limits) => Promise<void>): Promise<boolean> {

@@ -122,5 +122,5 @@ function actions({ name, source, type, paused }: Schedule, perform: Perform): Te
   const edit = async () => editSchedule(await call<ScheduleDto>('GET', path));
   const named = (label: string, work: () => Promise<void>) =>
     actionButton(html`${label}${screenReaderText(` ${name}`)}`, () => perform(work), 'bare');
-  return html`${source === 'code' ? nothing : [pauseButton(name, paused, setPaused), named('Edit…', edit)]}${named('Run now', run)}`;
+  return html`${pauseButton(name, paused, setPaused)}${source === 'code' ? nothing : named('Edit…', edit)}${named('Run now', run)}`;
 }

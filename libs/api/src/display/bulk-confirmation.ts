@@ -1,23 +1,31 @@
+import type { BulkStepDto } from '../jobs/job.dto.js';
+
 const FINISHED: readonly string[] = ['done', 'dead', 'cancelled'];
+/** A step lists at most this many runs. */
+const MAX_LISTED_RUNS = 20;
 
-/** Each key is a field of `BulkStepDto` that the operator must see before confirming the action. */
-const WARNINGS = {
-  parent_moved_on: (jobs: string) =>
-    `This includes ${jobs} whose parent has moved on. The parent may already have handled the failure, for example with a refund.`,
-};
-const WARNING_FIELDS = Object.keys(WARNINGS) as (keyof BulkWarnings)[];
-
-/** How many jobs each warning applies to. */
-export type BulkWarnings = Partial<Record<keyof typeof WARNINGS, number>>;
+/** The fields of a dry run that the operator must see before confirming the action. */
+export type BulkWarnings = { -readonly [Field in 'parent_moved_on' | 'scheduled_runs']?: BulkStepDto[Field] };
 
 /** Adds the warnings of one step of a dry run to `total`. */
 export function addWarnings(total: BulkWarnings, step: BulkWarnings): void {
-  for (const field of WARNING_FIELDS) if (step[field]) total[field] = (total[field] ?? 0) + step[field];
+  if (step.parent_moved_on) total.parent_moved_on = (total.parent_moved_on ?? 0) + step.parent_moved_on;
+  if (step.scheduled_runs) total.scheduled_runs = [...(total.scheduled_runs ?? []), ...step.scheduled_runs].slice(0, MAX_LISTED_RUNS);
 }
 
 /** @param jobs formats a number of jobs, such as "20 jobs" */
-export function warningTexts(total: BulkWarnings, jobs: (count: number) => string): string[] {
-  return WARNING_FIELDS.flatMap((field) => (total[field] ? [WARNINGS[field](jobs(total[field]))] : []));
+export function warningTexts({ parent_moved_on: movedOn, scheduled_runs: runs }: BulkWarnings, jobs: (count: number) => string): string[] {
+  const texts: string[] = [];
+  if (movedOn) {
+    texts.push(
+      `This includes ${jobs(movedOn)} whose parent has moved on. The parent may already have handled the failure, for example with a refund.`,
+    );
+  }
+  if (runs) {
+    const more = runs.length === MAX_LISTED_RUNS ? ' and possibly more' : '';
+    texts.push(`This includes upcoming runs of schedules that are declared in code: ${runs.join(', ')}${more}.`);
+  }
+  return texts;
 }
 
 /**

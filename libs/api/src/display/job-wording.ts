@@ -29,6 +29,7 @@ export const SKIP_DESCRIPTIONS: Readonly<Record<SkippedJobsDto['reason'], string
   sleeping: 'sleeping in a handler',
   already_stopping: 'already asked to stop',
   not_due: 'not due yet',
+  scheduled_run: 'planned by a schedule in code',
   parent_remains: 'whose parent remains',
   changed: 'that changed in the meantime',
 };

@@ -54,6 +54,7 @@ export class BulkController {
       children: query.children === 'true',
       stopWaiting: query.stop_waiting === 'true',
       force: query.force === 'true',
+      keepScheduled: query.keep_scheduled === 'true',
       signal: stop.signal,
       onPage: (ids) => {
         changed?.push(...ids);
@@ -66,7 +67,7 @@ export class BulkController {
 
 /** Converts the skipped jobs and the warnings, which `POST /jobs/retry` also reports. */
 export function toBulkDetails(report: Partial<BulkReport>): Pick<BulkStepDto, 'skipped_by'> & BulkWarnings {
-  return { skipped_by: toSkippedDtos(report.skippedBy), parent_moved_on: report.parentMovedOn };
+  return { skipped_by: toSkippedDtos(report.skippedBy), parent_moved_on: report.parentMovedOn, scheduled_runs: report.scheduledRuns };
 }
 
 function toSkippedDtos(skippedBy: BulkReport['skippedBy']): BulkStepDto['skipped_by'] {

@@ -1,4 +1,5 @@
 import { lastFailure, type Job, type Timeline } from '@orchd/queue';
+import { pendingRunOf } from '@orchd/storage/internal';
 import type { ValueKind } from '../access/redaction.js';
 import { toGroupDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto, ListedJobDto } from './job.dto.js';
@@ -32,6 +33,7 @@ export function toJobDto(job: Job): JobDto {
 
 export function toListedJobDto(job: Job): ListedJobDto {
   const retrying = job.state !== 'dead' && lastFailure(job);
+  const run = pendingRunOf(job);
   return {
     id: job.id,
     queue: job.queue,
@@ -61,6 +63,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     ...(job.group && { group: toGroupDto(job.group) }),
     ...(job.unique && { unique: job.unique }),
     ...(job.parent && { parent: job.parent }),
+    ...(run && { pending_run_of: run.schedule }),
     ...(job.meta && { meta: job.meta }),
     ...(job.removeOnDone && { remove_on_done: true }),
     ...(job.removeOnDead && { remove_on_dead: true }),

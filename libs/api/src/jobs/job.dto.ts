@@ -60,6 +60,8 @@ export type ListedJobDto = {
   unique?: UniqueKeyDto;
   /** The id of the job's parent. Present if the job is a child. */
   parent?: string;
+  /** The name of a declared schedule. Present if the job has the id of one of its runs, and has neither started nor been cancelled. */
+  pending_run_of?: string;
   /** The strings that were attached to the job when it was enqueued. A list omits the field if there are none. */
   meta?: Readonly<Record<string, string>>;
   /** Present if the job is deleted as soon as it is done. */
@@ -289,6 +291,8 @@ export interface BulkStepDto {
   readonly skipped_by?: readonly SkippedJobsDto[];
   /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
   readonly parent_moved_on?: number;
+  /** The ids of up to 20 jobs in `count` that are unstarted runs of declared schedules, if there are any. `keep_scheduled` skips such jobs. */
+  readonly scheduled_runs?: readonly string[];
   /** Jobs that were created after this time on the storage's clock are ignored. Pass it as `as_of` in the following requests. */
   readonly as_of: number;
   /** The `cursor` for the next step, or null if the action is complete. It can be an empty string. */

@@ -182,6 +182,10 @@ export class BulkQueryDto extends JobFilterQueryDto {
   @IsIn(['true', 'false'])
   readonly stop_waiting?: 'true' | 'false';
 
+  /** For `run`, `cancel` and `delete`: skips the unstarted runs of schedules that handlers declare. Other delayed jobs are not skipped. */
+  @IsIn(['true', 'false'])
+  readonly keep_scheduled?: 'true' | 'false';
+
   /** For `retry`: also retries jobs that were started over, or whose parent has moved on. For `cancel`: skips the clean-up. */
   @IsIn(['true', 'false'])
   readonly force?: 'true' | 'false';

@@ -133,7 +133,7 @@ export class DeleteScheduleQueryDto {
 export type ListedScheduleDto = {
   /** The name. A schedule that a handler declares is named `type:name`. */
   name: string;
-  /** `code` if a handler declares the schedule, in which case only a deployment can change it. */
+  /** `code` if a handler declares the schedule, in which case it can be paused, but only a deployment can edit or delete it. */
   source: 'stored' | 'code';
   /** The type of the jobs. */
   type: string;

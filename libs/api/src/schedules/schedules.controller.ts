@@ -91,7 +91,7 @@ export class SchedulesController {
     return this.#logChange(await this.queue.schedules.delete(http.params.name, { ifVersion }), 'deleted');
   }
 
-  /** Pause a schedule. It enqueues no jobs until it is resumed. */
+  /** Pause a stored or declared schedule. It enqueues no jobs until it is resumed. */
   @Post(':name/pause')
   @Operation({ id: 'pauseSchedule', scope: 'operate', responses: SCHEDULE })
   async pause(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {

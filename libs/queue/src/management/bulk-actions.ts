@@ -15,7 +15,7 @@ export interface BulkHost {
   assertAccepting(): void;
 }
 
-export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiting' | 'force'> {
+export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiting' | 'force' | 'keepScheduled'> {
   readonly host: BulkHost;
   readonly states: readonly JobState[];
 }

@@ -44,6 +44,11 @@ export interface BulkOptions {
    * `onCancel`, even if it has started.
    */
   readonly force?: boolean;
+  /**
+   * For `run`, `cancel` and `delete`: skips the unstarted runs of schedules that handlers declare, which are included by default. A run is
+   * recognized by its id, `TYPE:NAME:TIME`. Other delayed jobs are not skipped.
+   */
+  readonly keepScheduled?: boolean;
   /** Called after each page. If it is present, the jobs are counted first to obtain `total`. */
   readonly onProgress?: (progress: BulkReport & { readonly total: number }) => void;
   /** Called after each page with the ids of the jobs that it changed, or would change in a dry run. */
@@ -65,6 +70,7 @@ export interface BulkOptions {
  * - `already_stopping`: it is running and has already been asked to stop.
  * - `not_due`: it is old enough for `olderThanMs`, but is scheduled for later.
  * - `parent_remains`: it is old enough for `olderThanMs`, but is an open child of a parent that the action leaves.
+ * - `scheduled_run`: it is an unstarted run of a declared schedule, and `keepScheduled` is set.
  * - `changed`: it was changed or deleted while the action was running.
  */
 export type SkipReason =
@@ -80,6 +86,7 @@ export type SkipReason =
   | 'already_stopping'
   | 'not_due'
   | 'parent_remains'
+  | 'scheduled_run'
   | 'changed';
 
 /** What a bulk action has done. */
@@ -95,6 +102,8 @@ export interface BulkReport {
    * parent may have handled the failure, for example with a refund, so check this number in a dry run. It is absent if it would be zero.
    */
   readonly parentMovedOn?: number;
+  /** The ids of up to 20 jobs in `count` that are unstarted runs of declared schedules, if there are any. `keepScheduled` skips such jobs. */
+  readonly scheduledRuns?: readonly string[];
   /** Jobs that were created after this time on the storage's clock were ignored. */
   readonly asOf: number;
   /** Null if the action is complete. Otherwise pass it as `cursor`, together with `asOf`, to continue. */

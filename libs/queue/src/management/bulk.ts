@@ -1,12 +1,12 @@
 import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage/core';
 import type { JobRecord, ListQuery } from '@orchd/storage/core';
-import { checkChoice, checkDuration, checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
+import { checkChoice, checkDuration, checkObject, checkOptions, is, pendingRunOf, type OptionChecks } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';
 import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport, type SkipReason } from './bulk-types.js';
-import { logWarnings, type BulkWarning, type WarningCounts } from './bulk-warnings.js';
+import { addWarning, logWarnings, type BulkWarning, type BulkWarnings } from './bulk-warnings.js';
 import { checkChoices, matchesFilter, splitFilter, type SplitFilter } from './job-filter.js';
 
 const BULK_OPTIONS: OptionChecks<BulkOptions> = {
@@ -15,6 +15,7 @@ const BULK_OPTIONS: OptionChecks<BulkOptions> = {
   children: is.boolean,
   stopWaiting: is.boolean,
   force: is.boolean,
+  keepScheduled: is.boolean,
   limit: is.integer(1),
   asOf: is.integer(0),
   cursor: is.anything,
@@ -45,10 +46,10 @@ export async function runBulk(
   const total = onProgress && !dryRun ? (await walk(plan, { dryRun: true, limit, cursor, signal })).count : undefined;
   try {
     const report = await walk(plan, options, (soFar) => onProgress?.({ ...soFar, total: Math.max(total ?? 0, soFar.count) }));
-    if (!dryRun) logWarnings(log, report);
+    if (!dryRun) logWarnings(log, action, report);
     return report;
   } catch (error) {
-    if (error instanceof BulkActionError) logWarnings(log, error.report);
+    if (error instanceof BulkActionError) logWarnings(log, action, error.report);
     throw error;
   }
 }
@@ -58,7 +59,7 @@ export async function retryPage(
   host: BulkHost,
   query: ListQuery,
   log: Pick<Log, 'warn'>,
-): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] } & WarningCounts> {
+): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] } & Pick<BulkReport, 'parentMovedOn'>> {
   host.assertAccepting();
   const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
   const { rules, context } = await planOf(host, 'retry', {}, {});
@@ -76,9 +77,9 @@ export async function retryPage(
         'queue.whyNotRetry(id) returns the reason for a job',
     );
   }
-  const warnings: WarningCounts = {};
+  const warnings: BulkWarnings = {};
   page.addWarningsTo(warnings);
-  logWarnings(log, warnings);
+  logWarnings(log, 'retry', warnings);
   if (failure === undefined) return { ids, nextCursor, ...warnings, ...(page.skipped.length > 0 && { skippedBy }) };
   if (ids.length === 0 && !failure.isUncertain) throw failure.error;
   const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
@@ -88,10 +89,11 @@ export async function retryPage(
 function checkAction(action: BulkAction, options: BulkOptions): void {
   checkChoice('action', action, Object.keys(ACTIONS));
   // A misspelled `dryRun` must not be ignored.
-  const { children, stopWaiting, force, asOf, cursor } = checkOptions('a bulk action', options, BULK_OPTIONS);
+  const { children, stopWaiting, force, keepScheduled, asOf, cursor } = checkOptions('a bulk action', options, BULK_OPTIONS);
   if (children && action !== 'cancel') throw new InvalidArgumentError('children', 'applies only to cancel');
   if (stopWaiting && action !== 'run') throw new InvalidArgumentError('stopWaiting', 'applies only to run');
   if (force && action !== 'retry' && action !== 'cancel') throw new InvalidArgumentError('force', 'applies only to retry and cancel');
+  if (keepScheduled && action === 'retry') throw new InvalidArgumentError('keepScheduled', 'applies only to run, cancel and delete');
   if (asOf === undefined && cursor !== undefined)
     throw new InvalidArgumentError('asOf', 'is required with a cursor. Pass the value from the same report');
 }
@@ -124,6 +126,7 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
       children: options.children,
       stopWaiting: options.stopWaiting,
       force: options.force,
+      keepScheduled: options.keepScheduled,
       now,
       asOf,
       selectsByAge: olderThanMs !== undefined,
@@ -213,10 +216,10 @@ class BulkPage {
   }
 
   /** Counts only the jobs in `ids`, because a limit or an error can leave selected jobs unchanged. */
-  addWarningsTo(counts: Mutable<WarningCounts>): void {
+  addWarningsTo(total: BulkWarnings): void {
     for (const id of this.ids) {
       const warning = this.#warnings.get(id);
-      if (warning) counts[warning] = (counts[warning] ?? 0) + 1;
+      if (warning) addWarning(total, warning, id);
     }
   }
 
@@ -251,9 +254,10 @@ class BulkPage {
   async #selects(job: JobRecord): Promise<boolean> {
     const { rules, context } = this.plan;
     if (!context.states.includes(job.state) || !matchesFilter(job, this.plan)) return false;
-    const reason = await rules.skipReason(job, this.#context);
+    const isPendingRun = pendingRunOf(job) !== null;
+    const reason = isPendingRun && context.keepScheduled ? 'scheduled_run' : await rules.skipReason(job, this.#context);
     if (reason !== null) this.#reasons.set(job.id, reason);
-    const warning = reason === null && (await rules.warning?.(job, this.#context));
+    const warning = reason === null && (isPendingRun ? 'scheduledRuns' : await rules.warning?.(job, this.#context));
     if (warning) this.#warnings.set(job.id, warning);
     return reason === null;
   }

@@ -1,5 +1,6 @@
 // The job of a schedule's run has the id `TYPE:NAME:TIME` if a handler declares the schedule, and `schedule:NAME:TIME` if it is stored.
 // Types and names can contain colons. An extra run of a schedule with `overlap: 'skip'` ends with `.SECOND-RANDOM` instead of `:TIME`.
+import type { JobRecord } from './job-record.js';
 
 const STORED_PREFIX = 'schedule:';
 const SECOND = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d`;
@@ -23,6 +24,11 @@ export function parseRunId(id: string): RunId | null {
 export function declaredRunOf({ id, type }: { readonly id: string; readonly type: string }): RunId | null {
   const run = id.startsWith(type) ? parseRunId(id) : null;
   return run?.schedule.startsWith(`${type}:`) ? run : null;
+}
+
+/** Like `declaredRunOf`, but returns null if the job has started or has been cancelled. */
+export function pendingRunOf(job: Pick<JobRecord, 'id' | 'type' | 'starts' | 'finishedAt'>): RunId | null {
+  return job.starts === 0 && job.finishedAt === null ? declaredRunOf(job) : null;
 }
 
 /** Returns the name of the stored or declared schedule in the id of a regular or extra run, or null for any other id. */

@@ -1,0 +1,63 @@
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { ManualClock } from '@orchd/storage/testing';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import { silentLog } from '../logging/log.js';
+import { QueueService } from '../queue.service.js';
+
+const TIME = '2100-01-01T00:00:00.000Z';
+const RUN = `pay:monthly:${TIME}`;
+const FILTER = { type: 'pay' };
+
+let storage: MemoryStorageAdapter;
+let queue: QueueService;
+let warnings: string[];
+
+const add = (...ids: string[]) => queue.enqueueMany(ids.map((id) => ({ id, type: 'pay', delayMs: 60_000 })));
+
+beforeEach(async () => {
+  storage = new MemoryStorageAdapter({ clock: new ManualClock() });
+  await storage.open();
+  warnings = [];
+  queue = new QueueService(storage, new HandlerRegistry(), { log: { ...silentLog, warn: (line: string) => warnings.push(line) } });
+  await add(`other:monthly:${TIME}`, RUN, `schedule:stored:${TIME}`);
+});
+afterEach(() => storage.close());
+
+describe.each(['run', 'cancel', 'delete'] as const)('a bulk %s', (action) => {
+  it('includes and reports the run of a declared schedule by default', async () => {
+    expect(await queue.bulk(action, FILTER, { dryRun: true })).toMatchObject({ count: 3, scheduledRuns: [RUN] });
+    expect(warnings).toEqual([]);
+    expect(await queue.bulk(action, FILTER)).toMatchObject({ count: 3, scheduledRuns: [RUN] });
+    expect(warnings).toEqual(action === 'delete' ? [] : [expect.stringContaining(RUN)]);
+  });
+
+  it('skips only that run with keepScheduled', async () => {
+    const report = await queue.bulk(action, FILTER, { keepScheduled: true });
+    expect([report.count, report.skippedBy, report.scheduledRuns, warnings]).toEqual([2, { scheduled_run: 1 }, undefined, []]);
+    expect(await queue.get(RUN)).toMatchObject({ state: 'delayed' });
+  });
+});
+
+it('keeps a due run until it has started', async () => {
+  await queue.promote(RUN);
+  expect(await queue.bulk('cancel', FILTER, { keepScheduled: true })).toMatchObject({ count: 2, skipped: 1 });
+  await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 0 });
+  expect(await queue.bulk('cancel', FILTER, { keepScheduled: true })).toMatchObject({ count: 1, skipped: 0 });
+});
+
+it('does not keep a cancelled run', async () => {
+  await queue.cancel(RUN);
+  expect(await queue.purge(FILTER, { keepScheduled: true })).toMatchObject({ count: 3 });
+});
+
+it('lists at most 20 runs, and none beyond the limit', async () => {
+  await add(...Array.from({ length: 25 }, (_, i) => `pay:tenant-${i}:${TIME}`));
+  expect((await queue.bulk('cancel', FILTER, { limit: 2 })).scheduledRuns).toEqual([RUN]);
+  expect((await queue.bulk('cancel', FILTER)).scheduledRuns).toHaveLength(20);
+  expect(warnings.at(-1)).toContain('and possibly more');
+});
+
+it('rejects keepScheduled for a retry', async () => {
+  await expect(queue.bulk('retry', FILTER, { keepScheduled: true })).rejects.toThrow('keepScheduled');
+});
