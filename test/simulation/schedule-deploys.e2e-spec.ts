@@ -209,6 +209,9 @@ class Operator {
     const isUsedUp = this.#changes.get(id) === 'cancelled' || this.fleet.runs.some((job) => job.id === id);
     const expected = this.#isPaused ? null : at + (isUsedUp ? PERIOD_MS : 0);
     const [schedule] = await this.worker.queue.schedules.list();
+    const job = await this.worker.queue.get(id);
+    const movedTo = !this.#isPaused && job?.state === 'delayed' && job.runAt !== at && new Date(job.runAt).toISOString();
+    if (movedTo && !schedule?.warnings?.join().includes(movedTo)) return [`did not announce the move to ${movedTo}`];
     return schedule?.nextAt === expected ? [] : [`announced ${schedule?.nextAt} instead of ${expected}`];
   }
 

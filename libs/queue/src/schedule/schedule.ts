@@ -66,7 +66,7 @@ export interface ScheduleRun {
 }
 
 /** The job of one run, with the scheduled time from its ID. `runAt` would not do, because a retry changes it. */
-export interface RunJob extends Partial<Pick<JobRecord, 'queue' | 'type' | 'starts'>> {
+export interface RunJob extends Partial<Pick<JobRecord, 'queue' | 'type' | 'starts' | 'runAt'>> {
   readonly id: string;
   readonly state: JobState | 'deleted';
   readonly at: number;
@@ -191,8 +191,14 @@ function declaredStatus({ request, nextAt, paused }: StoredSchedule, { now, jobs
     nextAt: Number.isFinite(upcoming) ? upcoming : null,
     lastAt,
     runs,
-    warnings: isPlanned ? [] : [NO_JOB_YET],
+    warnings: [...(isPlanned ? [] : [NO_JOB_YET]), ...jobs.flatMap(movedRunWarning)],
   };
+}
+
+/** `nextAt` identifies a run by its scheduled time, so a different start is reported separately. */
+function movedRunWarning({ at, runAt = at, state, starts }: RunJob): string[] {
+  const isMoved = state === 'delayed' && starts === 0 && runAt !== at;
+  return isMoved ? [`The run of ${new Date(at).toISOString()} was moved to ${new Date(runAt).toISOString()}.`] : [];
 }
 
 function waitingDespitePause({ id }: RunJob): string {
