@@ -35,7 +35,7 @@ beforeEach(async () => {
 
 it('the command line lists the runs of a bulk action, and keeps them on request', async () => {
   await addJobs(2);
-  expect(await cli('jobs', 'cancel', '--all', '--dry-run')).toContain(`${RUN}.\norchd: --keep-scheduled`);
+  expect(await cli('jobs', 'cancel', '--all', '--dry-run')).toContain(`${RUN}.\norchd: pass --keep-scheduled`);
   expect(await cli('jobs', 'cancel', RUN, '--keep-scheduled')).toContain('--keep-scheduled requires --all');
   expect(await cli('jobs', 'cancel', '--all', '--yes', '--keep-scheduled')).toContain('Cancelled 2 jobs.');
   expect(await delayed()).toEqual([RUN]);

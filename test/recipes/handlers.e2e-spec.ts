@@ -216,10 +216,14 @@ describe('the period of a run', () => {
       if (days.push(utcDayOf(job)) === 1) throw new Error('unavailable');
     };
     const timing = { cron: '59 23 * * *' };
-    const queue = await open({ report: { handle, backoff: () => 120_000, schedules: source === 'declared' ? { late: timing } : {} } });
+    const queue = await open({
+      report: { handle, backoff: { delayMs: () => 120_000 }, schedules: source === 'declared' ? { late: timing } : {} },
+    });
     if (source === 'stored') await queue.schedules.put('late', { type: 'report', ...timing });
     const [at] = queue.schedules.preview(timing);
-    await queue.advance(at! - queue.clock.wallMs() + 180_000);
+    await queue.advance(at! - queue.clock.wallMs() + 60_000);
+    expect(days).toHaveLength(1);
+    await queue.advance(120_000);
     const day = new Date(at!).toISOString().slice(0, 10);
     expect(days).toEqual([day, day]);
   });

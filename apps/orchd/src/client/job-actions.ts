@@ -133,7 +133,7 @@ async function applyToAll(
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }
     for (const text of warningTexts(warnings, (jobs) => counted(jobs, 'job'))) warn(text);
-    if (warnings.scheduled_runs) report('--keep-scheduled leaves these runs unchanged');
+    if (warnings.scheduled_runs) report('pass --keep-scheduled to leave these runs unchanged');
     if (flags.dryRun)
       return context.answer(
         { ...plan, ...warnings, ...(why && { skipped_by: skippedBy }) },

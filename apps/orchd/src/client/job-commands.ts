@@ -115,7 +115,7 @@ function addAction(jobs: Command, action: JobAction, description: string): Comma
     .option('-y, --yes', 'do not ask for confirmation before --all')
     .option('--dry-run', 'only count the jobs that --all would change');
   if (action !== RETRY)
-    command.option('--keep-scheduled', 'with --all, skip the upcoming runs of schedules in code, but not other scheduled jobs');
+    command.option('--keep-scheduled', 'with --all, spare the upcoming runs of schedules in code, but no other delayed jobs');
   const run = (context: ClientContext<ActionFlags>, ids: string[]): Promise<void> => runJobAction(action, context, ids);
   return clientCommand(addFlags(command, SELECTION_FLAGS), run);
 }

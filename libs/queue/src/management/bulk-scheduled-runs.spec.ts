@@ -46,9 +46,12 @@ it('keeps a due run until it has started', async () => {
   expect(await queue.bulk('cancel', FILTER, { keepScheduled: true })).toMatchObject({ count: 1, skipped: 0 });
 });
 
-it('does not keep a cancelled run', async () => {
-  await queue.cancel(RUN);
+it('keeps a cancelled run only while deleting it would restore it', async () => {
+  const past = 'pay:monthly:2000-01-01T00:00:00.000Z';
+  await add(past);
+  for (const id of [RUN, past]) await queue.cancel(id);
   expect(await queue.purge(FILTER, { keepScheduled: true })).toMatchObject({ count: 3 });
+  expect(await queue.purge(FILTER)).toMatchObject({ count: 1, scheduledRuns: [RUN] });
 });
 
 it('lists at most 20 runs, and none beyond the limit', async () => {

@@ -254,7 +254,7 @@ class BulkPage {
   async #selects(job: JobRecord): Promise<boolean> {
     const { rules, context } = this.plan;
     if (!context.states.includes(job.state) || !matchesFilter(job, this.plan)) return false;
-    const isPendingRun = pendingRunOf(job) !== null;
+    const isPendingRun = pendingRunOf(job, context.now) !== null;
     const reason = isPendingRun && context.keepScheduled ? 'scheduled_run' : await rules.skipReason(job, this.#context);
     if (reason !== null) this.#reasons.set(job.id, reason);
     const warning = reason === null && (isPendingRun ? 'scheduledRuns' : await rules.warning?.(job, this.#context));

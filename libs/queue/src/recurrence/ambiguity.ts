@@ -73,7 +73,7 @@ function everyDayProblem(fields: readonly string[]): string | null {
   const [cron, spelling] = [fields.join(' '), [...fields.slice(0, -3), ...starred].join(' ')];
   if (spelling === cron || weekday.startsWith('+') || !omitsDays(spelling)) return null;
   return (
-    `'${cron}' runs every day in orchd, but only on ${day === '1/1' ? 'its weekdays' : 'its days of the month'} under @Cron in Nest. ` +
+    `'${cron}' runs every day in orchd, but only on ${day === '1/1' ? `weekday ${weekday}` : `day ${day} of the month`} under @Cron in Nest. ` +
     `Write '${spelling}' for those days, or '${[...fields.slice(0, -3), '*', month, '*'].join(' ')}' for every day`
   );
 }

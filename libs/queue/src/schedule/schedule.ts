@@ -11,7 +11,8 @@ const RECENT_RUNS = 5;
 /** The scheduler enqueues the next job of a declared schedule within this time. */
 const PLANNING_MS = 5000;
 const DAY_MS = 86_400_000;
-export const NO_JOB_YET = 'The next run has no job yet: earlier jobs are still waiting, or no process has workers for its queue.';
+export const NO_JOB_YET =
+  'The next run has no job yet: earlier jobs are still waiting, or no process has workers for its queue. A deleted job returns within a minute.';
 
 /** A schedule and its current status. Timestamps are epoch ms. A job option is present only if the schedule sets it. */
 export interface Schedule extends ScheduleJobOptions {
@@ -201,9 +202,9 @@ function movedRunWarning({ at, runAt = at, state, starts }: RunJob): string[] {
   return isMoved ? [`The run of ${new Date(at).toISOString()} was moved to ${new Date(runAt).toISOString()}.`] : [];
 }
 
-function waitingDespitePause({ id }: RunJob): string {
-  const causes = 'It was already due, was moved, or comes from a worker of version 0.7.0 or earlier.';
-  return `The job ${id} is waiting although the schedule is paused. ${causes} Cancel it to skip the run.`;
+function waitingDespitePause(job: RunJob): string {
+  const [cause = 'It was already due, or comes from a worker of version 0.7.0 or earlier.'] = movedRunWarning(job);
+  return `The job ${job.id} is waiting although the schedule is paused. ${cause} Cancel it to skip the run.`;
 }
 
 function isOverdue(nextAt: number | null, now: number): boolean {

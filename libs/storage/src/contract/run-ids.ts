@@ -26,9 +26,14 @@ export function declaredRunOf({ id, type }: { readonly id: string; readonly type
   return run?.schedule.startsWith(`${type}:`) ? run : null;
 }
 
-/** Like `declaredRunOf`, but returns null if the job has started or has been cancelled. */
-export function pendingRunOf(job: Pick<JobRecord, 'id' | 'type' | 'starts' | 'finishedAt'>): RunId | null {
-  return job.starts === 0 && job.finishedAt === null ? declaredRunOf(job) : null;
+/**
+ * Like `declaredRunOf`, but returns null if the job has started or has been cancelled.
+ *
+ * @param now includes a cancelled run after this time, because deleting its job would restore it
+ */
+export function pendingRunOf(job: Pick<JobRecord, 'id' | 'type' | 'starts' | 'finishedAt'>, now = Infinity): RunId | null {
+  const run = job.starts === 0 ? declaredRunOf(job) : null;
+  return run && (job.finishedAt === null || run.at > now) ? run : null;
 }
 
 /** Returns the name of the stored or declared schedule in the id of a regular or extra run, or null for any other id. */
