@@ -21,7 +21,7 @@ afterEach(async () => {
 
 async function startWorker(settings: StorageSettings, version = current) {
   const lines: string[] = [];
-  const note = (line: string): void => void lines.push(line);
+  const note = (line: string) => lines.push(line);
   const log = { debug: ignore, info: note, warn: note, error: note };
   const queue = await version.createQueue({ ...settings, log, handlers: { pay: { schedules: { monthly }, handle: ignore } } });
   queues.push(queue);
