@@ -150,6 +150,9 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['fleet.resetQueue', NOTHING, ({ queue }) => queue.fleet.resetQueue('own')],
   ['fleet.recentRuns', NOTHING, ({ queue }) => queue.fleet.recentRuns()],
   ['fleet.droppedJobs', NOTHING, ({ queue }) => queue.fleet.droppedJobs()],
+  ['fleet.endings', NOTHING, ({ queue }) => queue.fleet.endings()],
+  ['fleet.recentEndings', NOTHING, ({ queue }) => queue.fleet.recentEndings()],
+  ['fleet.usualRuns', NOTHING, ({ queue }) => queue.fleet.usualRuns()],
   ['fleet.activity', NOTHING, ({ queue }) => queue.fleet.activity()],
   ['fleet.activity, a week', NOTHING, ({ queue }) => queue.fleet.activity(undefined, { range: 'week' })],
 

@@ -70,11 +70,13 @@ function counts(counters: PoolCounters, figures: FigureRecorder, { outcomes }: L
       figures.ran(event.job, event.countsAs ?? event.report.outcome, event.report.ranMs, event.report.waitedMs);
     else if (event.kind === 'expired') figures.waiting(event.job.queue, event.waitedMs);
     else if (event.kind === 'rateLimited') figures.rateLimited(event.job, event.forMs);
+    else if (event.kind === 'undone') figures.undone(event.job, event.error.message, event.isDeliberate);
+    else if (event.kind === 'wasQuiet') figures.wasQuiet(event.job, event.quietMs);
     else if (event.kind === 'hung') counters.requeued++;
     else if (event.kind === 'failed' && event.state === 'delayed') counters.retried++;
     if (event.kind === 'expired') figures.dropped(event.job, 'expired');
     if (event.state !== 'dead') return;
-    figures.died(event.job);
+    figures.died(event.job, event.kind === 'failed' && event.isDeliberate);
     // The job lacks the option if only its handler has it.
     if (event.job.removeOnDead || outcomes.removed.jobOf(event.job)) figures.dropped(event.job, 'removed');
   };

@@ -9,10 +9,13 @@ import {
   type FigureRecorder,
   type FigureRow,
 } from './figure-recorder.js';
-import { addRow, countRuns, isPart, periodStart, RANGES, readCopies, readPeriods, type LongRange, type Period } from './history-records.js';
+import { addRow, countRuns, isPart, periodStart, RANGES, readCopies, readPeriods, rounded } from './history-records.js';
+import type { LongRange, Period } from './history-records.js';
 import { recentRuns, type RecentRuns } from './recent-runs.js';
 import { droppedJobs, type DroppedJobs } from './dropped-jobs.js';
+import { countEndings, recentEndings, type Endings, type RecentEndings } from './endings.js';
 import { KINDS, readRecords } from './records.js';
+import { usualRuns, type UsualRuns } from './usual-runs.js';
 
 /** Selects the figures that `fleet.activity` reports. */
 export interface ActivityOptions {
@@ -34,6 +37,8 @@ export interface TypeFigures {
   readonly p95Ms: number;
   /** The median in each period of a day or a week. It is null for a period without runs. */
   readonly p50MsByPeriod?: (number | null)[];
+  /** The exact mean run time in each period of a day or a week. It is null for a period without timed runs. */
+  readonly meanMsByPeriod?: (number | null)[];
 }
 
 /** What all processes did in a range of time. Each series has one entry for each period, and the last entry is the current period. */
@@ -54,6 +59,8 @@ export interface FleetActivity {
   readonly p50Ms?: (number | null)[];
   /** The 95th percentile of the run time, in the same form. */
   readonly p95Ms?: (number | null)[];
+  /** The exact mean run time. It is null for a period without timed runs. Workers up to version 0.7.0 record no times. */
+  readonly meanMs?: (number | null)[];
   /** How many processes started their workers, whichever queues and types they serve. */
   readonly starts?: number[];
   /** Sorted by their number of runs, highest first. */
@@ -84,6 +91,7 @@ export class ActivityReader {
   #readMs = -Infinity;
   #fullReadMs = -Infinity;
   #readMinute = 0;
+  #usual: { readonly readMs: number; readonly types: Map<string, UsualRuns> } | undefined;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -110,6 +118,30 @@ export class ActivityReader {
 
   async recentRuns(): Promise<RecentRuns[]> {
     return recentRuns(await this.#current(), this.clock.wallMs());
+  }
+
+  async endings(): Promise<Endings> {
+    return countEndings(await this.#within('day'));
+  }
+
+  async recentEndings(): Promise<RecentEndings[]> {
+    return recentEndings(await this.#current(), this.clock.wallMs());
+  }
+
+  async usualRuns(): Promise<ReadonlyMap<string, UsualRuns>> {
+    const readMs = this.clock.monoMs();
+    if (!this.#usual || readMs - this.#usual.readMs >= MINUTE_MS) this.#usual = { readMs, types: usualRuns(await this.#within('week')) };
+    return this.#usual.types;
+  }
+
+  /** Returns the figures that `read` adds up for the range. */
+  async #within(range: LongRange): Promise<FigurePart[]> {
+    await this.#current();
+    const parts = await this.#withHistory(range);
+    const current = Math.floor(this.clock.wallMs() / MINUTE_MS);
+    const first = firstMinute(range, current);
+    const last = Math.max(current + 1, periodStart(range, current) + RANGES[range].minutes - 1);
+    return parts.filter(({ minute }) => minute >= first && minute <= last);
   }
 
   /** Returns the stored sums, and the figures that they do not include. Those figures also make up for the age of the cached sums. */
@@ -147,6 +179,14 @@ export class ActivityReader {
 
 type RowFilter = (row: FigureRow) => boolean;
 
+function firstMinute(range: keyof typeof RANGES, current: number): number {
+  return periodStart(range, current) - (RANGES[range].periods - 1) * RANGES[range].minutes;
+}
+
+function meanMs({ ranMs = 0, timedRuns }: Partial<FigureRow> = {}): number | null {
+  return timedRuns ? rounded(ranMs / timedRuns) : null;
+}
+
 function summarize(
   parts: readonly FigurePart[],
   now: number,
@@ -155,7 +195,7 @@ function summarize(
 ): Omit<FleetActivity, 'finishedPerMinute'> {
   const { periods: length, minutes } = RANGES[range];
   const current = Math.floor(now / MINUTE_MS);
-  const first = periodStart(range, current) - (length - 1) * minutes;
+  const first = firstMinute(range, current);
   const periods = Array.from({ length }, () => ({ known: false, starts: 0, sum: emptyRow('', ''), byType: new Map<string, FigureRow>() }));
   const byType = new Map<string, FigureRow>();
   const rateLimitedMs = new Map<string, number>();
@@ -175,7 +215,10 @@ function summarize(
   }
   const types = Array.from(byType, ([type, sum]) => ({
     ...typeFigures(sum),
-    ...(range !== 'hour' && { p50MsByPeriod: periods.map((period) => percentileMs(period.byType.get(type)?.runs ?? {}, 50)) }),
+    ...(range !== 'hour' && {
+      p50MsByPeriod: periods.map((period) => percentileMs(period.byType.get(type)?.runs ?? {}, 50)),
+      meanMsByPeriod: periods.map((period) => meanMs(period.byType.get(type))),
+    }),
   }));
   return {
     from: first * MINUTE_MS,
@@ -188,6 +231,7 @@ function summarize(
     longestWaitMs: periods.map(({ sum }) => sum.longestWaitMs),
     p50Ms: periods.map(({ sum }) => percentileMs(sum.runs, 50)),
     p95Ms: periods.map(({ sum }) => percentileMs(sum.runs, 95)),
+    meanMs: periods.map(({ sum }) => meanMs(sum)),
     types: types.sort((a, b) => b.runs - a.runs),
     rateLimitedMs,
   };

@@ -7,8 +7,9 @@ export const MINUTE_MS = 60_000;
 export const MINUTES = 60;
 /** Figures are stored this long after they change, so a busy process makes one write per interval and an idle one makes none. */
 const STORE_AFTER_MS = 5000;
-/** A row has at most 850 bytes, so this many fit in a shared record. */
-const ROWS_PER_RECORD = 75;
+/** A row has at most 1,450 bytes, so this many fit in a shared record. */
+const ROWS_PER_RECORD = 45;
+const ERROR_BYTES = 200;
 /** The upper bounds of the buckets of run times, from 1 ms to 14 hours. They are fixed, so that the counts of different processes can be added. */
 const BOUNDS_MS = Array.from({ length: 24 }, (_, i) => [1, 2, 5][i % 3]! * 10 ** Math.floor(i / 3));
 
@@ -23,9 +24,21 @@ export interface FigureRow {
   /** The id of the job that failed last. Version 0.5.0 does not write it. */
   failedJob?: string;
   died: number;
-  /** How many of those jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0, and up to version 0.6.0. */
+  /** How many of those jobs a handler discarded deliberately. */
+  discarded?: number;
+  /** How many dead jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0, and up to version 0.6.0. */
   removed?: number;
   expired?: number;
+  /** How many jobs failed and were cleaned up. */
+  undone?: number;
+  /** How many of those failures were not deliberate, and the error of the last one. */
+  undoneFaults?: number;
+  undoneError?: string;
+  /** The total time of `timedRuns` runs. Versions up to 0.7.0 record no times, so a sum can have more `runs`. */
+  ranMs?: number;
+  timedRuns?: number;
+  /** The longest silence of a run that then succeeded. */
+  longestQuietMs?: number;
   longestWaitMs: number;
   /** The sum of the waits that handlers requested with `RateLimited`. It is absent if there were none. */
   rateLimitedMs?: number;
@@ -81,11 +94,30 @@ export class FigureRecorder {
     }
     const bucket = bucketOf(ranMs);
     row.runs[bucket] = (row.runs[bucket] ?? 0) + 1;
+    row.ranMs! += ranMs;
+    row.timedRuns!++;
     if (waitedMs !== null && waitedMs > row.longestWaitMs) row.longestWaitMs = waitedMs;
   }
 
-  died(job: Kind): void {
-    this.#rowOf(job).died++;
+  died(job: Kind, isDeliberate = false): void {
+    const row = this.#rowOf(job);
+    row.died++;
+    if (isDeliberate) row.discarded = (row.discarded ?? 0) + 1;
+  }
+
+  /** Records that the clean-up of a failed job has succeeded. */
+  undone(job: Kind, error: string, isDeliberate = false): void {
+    const row = this.#rowOf(job);
+    row.undone = (row.undone ?? 0) + 1;
+    if (isDeliberate) return;
+    row.undoneFaults = (row.undoneFaults ?? 0) + 1;
+    row.undoneError = errorLine(error);
+  }
+
+  /** Records the longest silence of a successful run. */
+  wasQuiet(job: Kind, ms: number): void {
+    const row = this.#rowOf(job);
+    row.longestQuietMs = Math.max(row.longestQuietMs ?? 0, ms);
   }
 
   /** Records a job that was given up without leaving a dead job. */
@@ -170,7 +202,7 @@ export class FigureRecorder {
   async #store(): Promise<void> {
     const now = Math.floor(this.clock.wallMs() / MINUTE_MS);
     const storeMinute = async (minute: Minute): Promise<void> => {
-      const ttlMs = (minute.minute + MINUTES + 1 - now) * MINUTE_MS;
+      const ttlMs = figuresTtlMs(minute.minute, now);
       const parts = minute.isChanged && ttlMs > 0 ? this.#partsOf(minute) : [];
       minute.isChanged = false;
       try {
@@ -196,7 +228,21 @@ export class FigureRecorder {
 }
 
 export function emptyRow(queue: string, type: string): FigureRow {
-  return { queue, type, done: 0, failed: 0, died: 0, longestWaitMs: 0, runs: {} };
+  return { queue, type, done: 0, failed: 0, died: 0, longestWaitMs: 0, runs: {}, ranMs: 0, timedRuns: 0 };
+}
+
+/** Returns the start of the first line. Without control characters, JSON at most doubles its size. */
+function errorLine(message: string): string {
+  const line = message
+    .split('\n', 1)[0]!
+    .replace(/\p{Cc}/gu, ' ')
+    .toWellFormed();
+  return line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(ERROR_BYTES)).read);
+}
+
+/** How much longer the figures of `minute` are kept in the minute `now`. */
+export function figuresTtlMs(minute: number, now: number): number {
+  return (minute + MINUTES + 1 - now) * MINUTE_MS;
 }
 
 /** Names start with their minute, so that a reader can skip the records that it already has. */

@@ -4,10 +4,12 @@ import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
 import type { DroppedJobs } from './dropped-jobs.js';
+import type { Endings, RecentEndings } from './endings.js';
 import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
 import type { RecentRuns } from './recent-runs.js';
 import { KINDS, ORDERS_CHANNEL, recordName } from './records.js';
+import type { UsualRuns } from './usual-runs.js';
 
 /** An order outlives the entry of a missing process, so that a frozen process still finds it when it continues. */
 const ORDER_TTL_MS = 24 * 3_600_000;
@@ -90,6 +92,21 @@ export class Fleet {
   /** @internal For the API, which reports the jobs that expired or were removed. */
   droppedJobs(): Promise<DroppedJobs[]> {
     return this.#activity.droppedJobs();
+  }
+
+  /** @internal For the API, which counts how the jobs of the last day finished. */
+  endings(): Promise<Endings> {
+    return this.#activity.endings();
+  }
+
+  /** @internal For the API, which reports unexpected deaths and undone failures. */
+  recentEndings(): Promise<RecentEndings[]> {
+    return this.#activity.recentEndings();
+  }
+
+  /** @internal For the API, which reports overdue runs. The result has an entry for each type, and is cached for a minute. */
+  usualRuns(): Promise<ReadonlyMap<string, UsualRuns>> {
+    return this.#activity.usualRuns();
   }
 
   /** @internal For workers outside a pool, which must follow the same orders. */

@@ -21,7 +21,18 @@ export interface Period extends FigurePart {
 }
 
 /** The stored order of a row's counters. New counters are appended. */
-const COUNTERS = ['done', 'failed', 'died', 'rateLimitedMs'] as const;
+const COUNTERS = [
+  'done',
+  'failed',
+  'died',
+  'rateLimitedMs',
+  'timedRuns',
+  'ranMs',
+  'discarded',
+  'undone',
+  'expired',
+  'longestQuietMs',
+] as const;
 type StoredRow = [queue: string, type: string, longestWaitMs: number, runs: number[], ...counters: number[]];
 
 export function periodStart(range: keyof typeof RANGES, minute: number): number {
@@ -57,10 +68,17 @@ export function isPart({ minute, rows }: FigurePart): boolean {
 
 /** Adds the counts of `row` to `sum`, and returns `sum`. */
 export function addRow(sum: FigureRow, row: FigureRow): FigureRow {
-  for (const counter of COUNTERS) sum[counter] = (sum[counter] ?? 0) + (row[counter] ?? 0);
+  for (const counter of COUNTERS) {
+    const value = row[counter];
+    if (value) sum[counter] = counter === 'longestQuietMs' ? Math.max(sum[counter] ?? 0, value) : (sum[counter] ?? 0) + value;
+  }
   sum.longestWaitMs = Math.max(sum.longestWaitMs, row.longestWaitMs);
-  for (const [bucket, count] of Object.entries(row.runs)) sum.runs[Number(bucket)] = (sum.runs[Number(bucket)] ?? 0) + count;
+  addRuns(sum, row);
   return sum;
+}
+
+export function addRuns(sum: FigureRow, row: FigureRow): void {
+  for (const [bucket, count] of Object.entries(row.runs)) sum.runs[Number(bucket)] = (sum.runs[Number(bucket)] ?? 0) + count;
 }
 
 export function countRuns({ runs }: FigureRow): number {
@@ -85,14 +103,29 @@ export function encodePeriod(minute: number, through: number, parts: readonly Fi
 }
 
 function encodeRow(row: FigureRow): StoredRow {
-  const runs = bucketCounts(row.runs);
-  while (runs.at(-1) === 0) runs.pop();
-  return [row.queue, row.type, Math.round(row.longestWaitMs), runs, ...COUNTERS.map((counter) => row[counter] ?? 0)];
+  const counters = COUNTERS.map((counter) => rounded(row[counter] ?? 0));
+  return [
+    row.queue,
+    row.type,
+    Math.round(row.longestWaitMs),
+    withoutTrailingZeros(bucketCounts(row.runs)),
+    ...withoutTrailingZeros(counters),
+  ];
+}
+
+/** Keeps three decimals, because many handlers take less than a millisecond. */
+export function rounded(value: number): number {
+  return Math.round(value * 1000) / 1000;
+}
+
+function withoutTrailingZeros(values: readonly number[]): number[] {
+  return values.slice(0, values.findLastIndex((value) => value !== 0) + 1);
 }
 
 function decodeRow([queue, type, longestWaitMs, runs, ...counters]: StoredRow): FigureRow {
-  const row = { ...emptyRow(queue, type), longestWaitMs };
+  const row = emptyRow(queue, type);
+  row.longestWaitMs = longestWaitMs;
   for (const [bucket, count] of runs.entries()) if (count > 0) row.runs[bucket] = count;
-  for (const [i, counter] of COUNTERS.entries()) row[counter] = counters[i] ?? 0;
+  for (const [i, counter] of COUNTERS.entries()) if (counters[i]) row[counter] = counters[i];
   return row;
 }

@@ -1,6 +1,6 @@
 import type { RecordChange, StorageAdapter } from '@orchd/storage/core';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
-import { MINUTE_MS, MINUTES, namePrefix, type FigurePart, type FigureRecorder } from './figure-recorder.js';
+import { figuresTtlMs, MINUTE_MS, MINUTES, namePrefix, type FigurePart, type FigureRecorder } from './figure-recorder.js';
 import { COPY_PREFIX, encodePeriod, isPart, periodName, periodStart, RANGES, readCopies, readPeriods } from './history-records.js';
 import type { LongRange } from './history-records.js';
 import { KINDS, readRecords } from './records.js';
@@ -40,7 +40,7 @@ export class HistoryWriter extends PeriodicService {
     this.#isStarted = false;
     await new Promise<void>((resolve) => {
       const cancelTimer = this.clock.setTimer(CLOSE_MS, resolve);
-      void Promise.allSettled([this.stop(), this.#copyRecent(), this.tick()]).then(() => {
+      void Promise.allSettled([this.stop(), this.#copyRecent(), this.#keepHour(), this.tick()]).then(() => {
         cancelTimer();
         resolve();
       });
@@ -100,6 +100,31 @@ export class HistoryWriter extends PeriodicService {
       await this.#write({ name: COPY_PREFIX + name, text, expected: isOwn ? undefined : stored, ttlMs: this.#ttlMs('week', now) });
     };
     await Promise.all(Array.from(figures, copy));
+  }
+
+  /** The WAL keeps ordinary records only in memory. Workers cannot write durable figures themselves, because a `work` token must not. */
+  async #keepHour(): Promise<void> {
+    if (this.storage.capabilities.kind !== 'wal') return;
+    const own = this.own.latest();
+    const now = this.#now();
+    const keep = async (name: string, part: FigurePart, expected?: string): Promise<void> => {
+      const ttlMs = figuresTtlMs(Math.min(part.minute, now + 1), now);
+      if (ttlMs > 0)
+        await this.storage.changeRecord({
+          kind: KINDS.figures,
+          name,
+          text: expected ?? JSON.stringify(part),
+          expected,
+          ttlMs,
+          durable: true,
+        });
+    };
+    const stored = await readRecords<FigurePart>(this.storage, KINDS.figures);
+    const others = stored.filter(({ name, value }) => isPart(value) && !own.has(name));
+    await Promise.all([
+      ...Array.from(own, ([name, part]) => keep(name, part)),
+      ...others.map(({ name, value, text }) => keep(name, value, text)),
+    ]);
   }
 
   async #figuresAfter(minute: number): Promise<Map<string, FigurePart>> {

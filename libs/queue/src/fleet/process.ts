@@ -138,12 +138,19 @@ export async function deleteHeartbeat(storage: StorageAdapter, id: string): Prom
   await storage.changeRecord({ kind: KINDS.process, name: recordName(id), text: null });
 }
 
+/** Any worker's token can write a heartbeat, and a malformed one must not break the monitoring of the others. */
+function isQuietRun(run: Partial<QuietRun> | null): run is QuietRun {
+  return Number.isFinite(run?.quietMs) && [run?.id, run?.queue, run?.type].every((field) => typeof field === 'string');
+}
+
 /** The age of a heartbeat comes from the storage's clock, so the clocks of the hosts need not agree. */
 export async function readProcesses(storage: StorageAdapter): Promise<FleetProcess[]> {
   const records = await readRecords<{ status?: ProcessStatus; missingAfterMs: number }>(storage, KINDS.process);
   return records.flatMap(({ value: { status, missingAfterMs }, ageMs }): FleetProcess[] => {
     if (!status?.queues) return [];
     const state = status.isShuttingDown || status.isStopped ? 'draining' : 'alive';
-    return [{ ...status, state: ageMs > missingAfterMs ? 'missing' : state, heartbeatAgeMs: ageMs }];
+    const { quietRuns, ...rest } = status;
+    const quiet = Array.isArray(quietRuns) && { quietRuns: quietRuns.filter(isQuietRun) };
+    return [{ ...rest, ...quiet, state: ageMs > missingAfterMs ? 'missing' : state, heartbeatAgeMs: ageMs }];
   });
 }

@@ -5,7 +5,7 @@ import { REPORTED, type QuietRun } from './process.js';
 /** A shorter silence is never an incident, however fast the type usually is. */
 const QUIET_MS = 60_000;
 
-/** Lists the runs whose handlers have not reported anything for a while. The longest silence comes first. */
+/** Lists the runs whose handlers have not reported anything for a while, longest first, and updates their `longestQuietMs`. */
 export function quietRuns(deliveries: readonly Delivery[], { clock, heartbeatTimeoutMs }: PoolSettings): QuietRun[] {
   const nowMs = clock.monoMs();
   const runs = deliveries.flatMap((delivery): QuietRun[] => {
@@ -13,7 +13,9 @@ export function quietRuns(deliveries: readonly Delivery[], { clock, heartbeatTim
     const sendsOwnHeartbeats = (delivery.handler.options.heartbeatTimeoutMs ?? heartbeatTimeoutMs) !== null;
     const quietMs = Math.round(nowMs - (sendsOwnHeartbeats ? delivery.heartbeatAtMs : delivery.reportedAtMs));
     const { id, queue, type } = delivery.job;
-    return delivery.isUncalled || quietMs < QUIET_MS ? [] : [{ id, queue, type, quietMs }];
+    if (delivery.isUncalled || quietMs < QUIET_MS) return [];
+    delivery.longestQuietMs = Math.max(delivery.longestQuietMs, quietMs);
+    return [{ id, queue, type, quietMs }];
   });
   return runs.sort((a, b) => b.quietMs - a.quietMs).slice(0, REPORTED.quietRuns);
 }

@@ -3,8 +3,6 @@ import { jsonText } from '../job/json-text.js';
 import type { SavedFailure, StoredKind } from '../saved/step-format.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 
-const DISCARD: HandlerOutcome = { verb: 'discard' };
-
 /** `instanceof InvalidArgumentError` accepts the result, because it checks these properties. */
 export function invalidArgument(field: string, problem: string): Error {
   return Object.assign(new Error(`${field}: ${problem}`), { name: 'OrchdError', code: 'invalid_argument', field, problem });
@@ -15,9 +13,9 @@ export function waitCall(kind: StoredKind, name: string): string {
   return `ctx.${kind === 'signal' ? 'waitForSignal' : kind === 'attempts' ? 'step' : kind}('${String(name)}')`;
 }
 
-/** Marks an error so that it makes the job dead, like `DiscardJob`. */
-export function fatal(error: Error): Error {
-  return Object.assign(error, { [HANDLER_OUTCOME]: DISCARD });
+/** Marks an error so that it makes the job dead, like `DiscardJob`. By default the death counts as a fault. */
+export function fatal(error: Error, isDeliberate = false): Error {
+  return Object.assign(error, { [HANDLER_OUTCOME]: { verb: 'discard', isDeliberate } satisfies HandlerOutcome });
 }
 
 /** Serializes a value, with an empty string for `undefined`. Throws the error that `fail` creates for a value that JSON would change. */

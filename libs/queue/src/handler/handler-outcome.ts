@@ -5,11 +5,19 @@ export const HANDLER_OUTCOME = Symbol.for('orchd.verdict');
 export type RateLimitScope = 'queue' | 'group';
 
 export type HandlerOutcome =
-  /** `isInvalidPayload` means that the schema has rejected the stored payload, so the handler has not run. */
-  | { readonly verb: 'discard'; readonly isInvalidPayload?: boolean }
+  /**
+   * `isInvalidPayload` means that the schema has rejected the stored payload, so the handler has not run. `isDeliberate` means that the
+   * application has thrown `DiscardJob`.
+   */
+  | { readonly verb: 'discard'; readonly isInvalidPayload?: boolean; readonly isDeliberate?: boolean }
   | { readonly verb: 'rateLimit'; readonly inMs: number; readonly scope?: RateLimitScope }
   /** `isInterrupted` means that a shutdown has stopped the handler, which did not choose to wait. */
   | { readonly verb: 'snooze'; readonly inMs: number; readonly isInterrupted?: boolean };
+
+export function isDeliberate(thrown: unknown): boolean {
+  const outcome = outcomeOf(thrown);
+  return outcome?.verb === 'discard' && outcome.isDeliberate === true;
+}
 
 /**
  * Returns the outcome that a thrown value requests, if any. Node wraps the reason of an aborted signal in an `AbortError`, so its cause is

@@ -6,7 +6,7 @@ import { HANDLER_OUTCOME, type HandlerOutcome, type RateLimitScope } from './han
 /** Throw this from a handler if another attempt would not help. The job becomes dead immediately, with the error code `discarded`. */
 export class DiscardJob extends Error {
   override readonly name = 'DiscardJob';
-  readonly [HANDLER_OUTCOME]: HandlerOutcome = { verb: 'discard' };
+  readonly [HANDLER_OUTCOME]: HandlerOutcome = { verb: 'discard', isDeliberate: true };
 
   /** @param reason becomes the message of the job's error */
   constructor(reason: string, options?: { cause?: unknown }) {

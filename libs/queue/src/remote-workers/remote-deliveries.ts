@@ -113,7 +113,7 @@ export class RemoteDeliveries {
     if (!isHeld(job, lease)) return this.storage.nack(lease, error, disposition, { remove: job.removeOnDead });
     await this.outcomes.nack({ job }, error, disposition);
     const state = dead === true || isLastAttempt(job) ? 'dead' : 'delayed';
-    if (!job.cancelRequested) this.#events.emit({ kind: 'failed', job, state, error });
+    if (!job.cancelRequested) this.#events.emit({ kind: 'failed', job, state, error, isDeliberate: dead === true && !job.cleanUp });
     this.#delivered(job, error.code);
   }
 

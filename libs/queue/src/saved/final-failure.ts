@@ -7,6 +7,8 @@ import { firstSaved } from './saved-values.js';
 export interface FinalFailure {
   /** Absent after any other cancellation, when the value only records the progress of the clean-up. */
   readonly error?: RecordedError;
+  /** The application chose to fail, with `DiscardJob`. */
+  readonly deliberate?: true;
   /** When the job started to wait for its descendants. The interval between its polls grows from then on. */
   readonly since?: number;
   /** Present once the descendants have finished. Any later child belongs to the clean-up. */

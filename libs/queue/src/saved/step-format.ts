@@ -48,6 +48,8 @@ export interface SavedAttempts extends SuspendedState {
   readonly text?: string;
   /** The step has no attempt left. */
   readonly final?: true;
+  /** The step has thrown `DiscardJob`. */
+  readonly deliberate?: true;
   /** A later step or wait has started, so even a retry of the job replays the final failure. */
   readonly locked?: true;
   /** The failure was locked before the handler received it. A retry revives the step only if its error leaves the handler. */

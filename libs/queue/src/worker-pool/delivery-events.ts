@@ -53,7 +53,17 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     /** The storage has recorded the result. */
     | { readonly kind: 'done'; readonly state: 'done' }
     /** The storage has recorded a failed or discarded attempt. The job is `ready` if `cancelOnFailure` has requested its clean-up. */
-    | { readonly kind: 'failed'; readonly state: 'delayed' | 'dead' | 'ready'; readonly error: JobError; readonly thrown?: unknown }
+    | {
+        readonly kind: 'failed';
+        readonly state: 'delayed' | 'dead' | 'ready';
+        readonly error: JobError;
+        readonly thrown?: unknown;
+        readonly isDeliberate?: boolean;
+      }
+    /** The storage has recorded the clean-up of a job that failed with `error`. */
+    | { readonly kind: 'undone'; readonly error: JobError; readonly isDeliberate: boolean }
+    /** A run has succeeded after a long silence. */
+    | { readonly kind: 'wasQuiet'; readonly quietMs: number }
     /** An attempt of a step with its own attempts has failed. `text` describes the error with its causes. */
     | { readonly kind: 'stepFailed'; readonly step: StepFailure; readonly text: string; readonly thrown: unknown }
     /** The storage has requeued the job of a hung handler. */

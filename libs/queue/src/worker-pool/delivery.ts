@@ -65,6 +65,8 @@ export class Delivery implements ContextPort {
   cancelRequested = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
+  /** The longest silence that a heartbeat of the process has reported for this run. */
+  longestQuietMs = 0;
   /** How many of the job's releases were sleeps or waits for children or signals. It is known once the handler has read its steps. */
   earlierWaits = 0;
   /** True from the start of a batch handler's middleware until the job's batch is certain to be called. */

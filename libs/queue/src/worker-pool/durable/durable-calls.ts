@@ -198,7 +198,8 @@ export class DurableCallHandler {
     delivery.onStepFailed?.(step, thrown);
     this.settings.deliveryEvents.emit({ kind: 'stepFailed', job, step, text, thrown });
     const state = { failed, maxAttempts, error, failedAt: delivery.times.now(), ...(text !== error.message && { text }) };
-    if (step.final) return { ...state, final: true, starts: job.starts, epoch: job.epoch };
+    if (step.final)
+      return { ...state, final: true, starts: job.starts, epoch: job.epoch, ...(attempt.isDeliberate && { deliberate: true }) };
     return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
   }
 

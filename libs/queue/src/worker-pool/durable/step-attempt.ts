@@ -4,7 +4,7 @@ import { checkedDelay } from '../../backoff/checked-delay.js';
 import { invalidArgument, savedError } from '../../handler/context-errors.js';
 import type { StepAttempt } from '../../handler/durable-context.js';
 import { causesOf, errorFields, failureText, stackOf } from '../../handler/failure-text.js';
-import { outcomeOf } from '../../handler/handler-outcome.js';
+import { isDeliberate, outcomeOf } from '../../handler/handler-outcome.js';
 import { checkStepOptions, mergeStepOptions, type StepOptions } from '../../handler/step-options.js';
 import type { Job } from '../../job/job.js';
 import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from '../run/context-port.js';
@@ -91,6 +91,7 @@ export function failedAttempt(
     text: failureText(thrown, MAX_MESSAGE_LENGTH),
     stack: stackOf(thrown),
     isDiscarded,
+    isDeliberate: isDeliberate(thrown),
     backoff,
     maxAttempts,
   };

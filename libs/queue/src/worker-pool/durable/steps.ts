@@ -1,7 +1,7 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, runAgain } from '../../handler/context-errors.js';
 import { causesOf } from '../../handler/failure-text.js';
-import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { isDeliberate, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { lastValue } from '../../handler/observable.js';
 import type { StepOptions } from '../../handler/step-options.js';
 import type { Job } from '../../job/job.js';
@@ -66,7 +66,8 @@ export class Steps {
     if (name === undefined || (outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return this.history.plainFailures.unwind(thrown);
     const state = this.log.value<SavedAttempts>('attempts', name)!;
     if (this.history.isRevived(state, true)) return this.log.save('attempts', name, undefined).then(() => runAgain(name));
-    return fatal(new Error(`step '${name}' failed after ${state.failed} attempt${state.failed === 1 ? '' : 's'}`, { cause: thrown }));
+    const error = new Error(`step '${name}' failed after ${state.failed} attempt${state.failed === 1 ? '' : 's'}`, { cause: thrown });
+    return fatal(error, state.deliberate ?? isDeliberate(thrown));
   }
 
   /** A saved outcome is replayed before the arguments are checked, because they may no longer be valid (W3). */

@@ -73,6 +73,7 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
   readonly text: string;
   readonly stack: string | null;
   readonly isDiscarded: boolean;
+  readonly isDeliberate?: boolean;
   /** It is not enumerable, so it does not leave a thread or a process. */
   readonly thrown?: unknown;
 }

@@ -1,5 +1,5 @@
 // The writes that take the place of a nack if a handler has the option `cancelOnFailure`.
-import { OrchdError, type JobRecord, type RecordedError, type StorageAdapter } from '@orchd/storage/core';
+import { OrchdError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { jobWith } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import type { FinalFailure } from '../../saved/final-failure.js';
@@ -22,10 +22,10 @@ export function saveFailure(storage: StorageAdapter, job: JobRecord, failure: Fi
 }
 
 /** Cancels an active job, so that its release starts the clean-up. Resolves with false if the job has never asked for a clean-up. */
-export async function cancelFailedJob(storage: StorageAdapter, job: JobRecord, error: RecordedError, leaseMs: number): Promise<boolean> {
+export async function cancelFailedJob(storage: StorageAdapter, job: JobRecord, failure: FinalFailure, leaseMs: number): Promise<boolean> {
   if ((await firstSaved(storage, job.id, { of: 'steps', prefix: RESERVED.cleanUp })) === undefined) return false;
   // From this write on, the handler never runs again, even if the process is killed before the next one.
-  await saveFailure(storage, job, { error });
+  await saveFailure(storage, job, failure);
   // `cancel` takes no lease, so it could otherwise stop a later job with the same id.
   const [lease] = await storage.extend([{ lease: job }], leaseMs);
   if (lease === 'lost') throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished`);

@@ -3,7 +3,7 @@ import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapt
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient } from '../../backoff/storage-retry.js';
 import { failureText, shortLocation, stackFrames } from '../../handler/failure-text.js';
-import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
+import { isDeliberate, outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
 import type { HandlerOptions } from '../../handler/handler.js';
 import type { Completion, DeliveryEndReason } from '../../handler/job-context.js';
 import { errorOf } from '../../handler/job-events.js';
@@ -171,7 +171,9 @@ export class Settler {
     this.#saveProgress(delivery);
     const saveResult = cleanUpResultWriter(this.storage, this.#events, job, value);
     const ack = (): Promise<void> => this.storage.ack(job, null);
-    this.pending.add({ job, cancelled: true, send: () => saveResult?.().then(ack) ?? ack() });
+    const { error, deliberate = false } = delivery.failure ?? {};
+    const onStored = error && ((): void => this.#events.emit({ kind: 'undone', job, error, isDeliberate: deliberate }));
+    this.pending.add({ job, cancelled: true, onStored, send: () => saveResult?.().then(ack) ?? ack() });
     this.#delivered(delivery, 'cancelled');
   }
 
@@ -347,8 +349,9 @@ export class Settler {
   /** Implements `cancelOnFailure`. The nack makes a job dead that has never asked for a clean-up. */
   #cancelFailed({ job, failure, times }: Delivery, located: JobError, thrown: unknown, nack: Settle): Settle {
     const error = failure?.error ?? { ...located, at: times.now() };
+    const deliberate = failure?.error ? failure.deliberate : isDeliberate(thrown) || undefined;
     return deferred(nack, async () => {
-      const isCancelled = await cancelFailedJob(this.storage, job, error, this.settings.leaseMs);
+      const isCancelled = await cancelFailedJob(this.storage, job, { error, deliberate }, this.settings.leaseMs);
       return isCancelled ? this.#releaseFailed(job, 'ready', 0, error, thrown) : nack;
     });
   }
@@ -409,7 +412,8 @@ export class Settler {
     const { job } = delivered;
     const onStored = (): void => {
       const state = 'dead' in disposition || isLastAttempt(job) ? 'dead' : 'delayed';
-      if (!cancelled) this.#events.emit({ kind: 'failed', job, state, error, thrown });
+      // A failed clean-up leaves work half undone, whatever it has thrown.
+      if (!cancelled) this.#events.emit({ kind: 'failed', job, state, error, thrown, isDeliberate: !job.cleanUp && isDeliberate(thrown) });
     };
     return { job, cancelled, onStored, send: () => this.outcomes.nack(delivered, error, disposition) };
   }
@@ -439,6 +443,8 @@ export class Settler {
     const ranMs = delivery.ranMs(this.settings.clock.monoMs());
     // A late delivery was already dealt with when it was abandoned.
     if (ranMs === null || delivery.state === 'late') return;
+    if (delivery.longestQuietMs > 0 && !delivery.cancelRequested && (outcome === 'done' || countsAs === 'waited'))
+      this.#events.emit({ kind: 'wasQuiet', job: delivery.job, quietMs: delivery.longestQuietMs });
     if (delivery.cancelRequested) this.#events.emitDelivered(delivery.job, 'cancelled', ranMs, thrown);
     else this.#events.emitDelivered(delivery.job, outcome, ranMs, thrown, countsAs);
   }
