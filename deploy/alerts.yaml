@@ -84,6 +84,14 @@ groups:
           summary: '{{ $value }} jobs of type {{ $labels.type }} were dropped in the last hour: {{ $labels.reason }}'
           description: Expired jobs waited longer than expireAfterMs. Removed jobs died with removeOnDead, and the workers logged their errors.
 
+      # The series exists for an hour after the last failure. Jobs that a handler discarded on purpose are not counted.
+      - alert: OrchdJobsUndone
+        expr: max by (storage, queue, type) (orchd_undone_jobs) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} jobs of type {{ $labels.type }} failed and were undone in the last hour'
+          description: They were cleaned up and cancelled by cancelOnFailure, and are not retried. Run `orchd errors` to see why they failed.
+
       - alert: OrchdJobsCrash
         expr: max by (storage) (max_over_time(orchd_crash_suspects[5m])) > 0
         labels: { severity: warning }

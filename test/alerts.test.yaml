@@ -132,6 +132,18 @@ tests:
           - { labels: '{alertname="OrchdRunsOverdue",type="sync"}', value: 1 }
           - { labels: '{alertname="OrchdJobsDropped",type="code"}', value: 1 }
 
+  - name: two processes report the same undone failures for an hour
+    interval: 1m
+    input_series:
+      - { series: 'orchd_undone_jobs{queue="default",type="order",instance="a"}', values: '_x10 36x59 stale' }
+      - { series: 'orchd_undone_jobs{queue="default",type="order",instance="b"}', values: '_x10 36x59 stale' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="OrchdJobsUndone"}', eval_time: 9m, exp_samples: [] }
+      - expr: count by (type) (ALERTS{alertname="OrchdJobsUndone",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{type="order"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="OrchdJobsUndone"}', eval_time: 71m, exp_samples: [] }
+
   - name: no orchd at all
     interval: 1m
     input_series: [{ series: 'up{job="orchd"}', values: '0x20' }]

@@ -28,6 +28,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await dead(service, 300);
     const { page, complaints } = await open(`${service.url}/dashboard`);
     await page.locator('h1', { hasText: 'simulated is failing: 300 jobs died' }).waitFor();
+    await page.locator('.now', { hasText: 'Last 24 hours: 0 done, 300 died.' }).waitFor();
     await page.click('.first >> text=Pause default');
     await page.locator('h1', { hasText: 'default is paused' }).waitFor();
     await page.click('.first >> text=Retry…');

@@ -7,7 +7,7 @@ import { groupJobs } from './views/job-actions.js';
 import { parsePayload } from './views/job-repair.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, type FetchPage } from './data/job-search.js';
-import { allClear, findProblems, type Facts } from '@orchd/api/problems';
+import { allClear, endingsLine, findProblems, type Facts } from '@orchd/api/problems';
 import { parseOverride, settingText } from './views/queue-settings.js';
 import { fromNow, duration } from './components/format.js';
 
@@ -181,6 +181,31 @@ it('does not offer to pause a queue for one dead job, and does not urge it once 
   expect([NOW, NOW - 5 * MIN].map((at) => findProblems(facts({ errors: [group({ last_at: at })] }))[0]!.isUrgent)).toEqual([true, false]);
 });
 
+it('uses the past tense once jobs have stopped dying, and reports for how long they died', () => {
+  const [problem] = findProblems(facts({ errors: [group({ last_at: NOW - 4 * MIN })] }));
+  expect(problem!.title).toMatch(/^mail.send was failing: 50 jobs died in 6\smin$/);
+});
+
+it.each([
+  [5 * MIN, 'mail has a backlog'],
+  [null, 'mail is falling behind'],
+])('describes a late queue whose empty_in_ms is %s as "%s"', (ms, title) => {
+  const activity = { queues: [{ queue: 'mail', empty_in_ms: ms }] } as unknown as Facts['activity'];
+  const late = facts({ queues: [queue({ ready: 90, active: 1, oldest_at: NOW - 3 * MIN })] });
+  expect(findProblems({ ...late, activity })).toMatchObject([{ title }]);
+});
+
+it.each([
+  [
+    { done: 1200, died: 7, discarded: 3, undone: 4, expired: 2 },
+    'Last 24 hours: 1,200 done, 7 died (3 discarded on purpose), 4 failed and undone, 2 expired.',
+  ],
+  [{ done: 5, died: 0, discarded: 0, undone: 0, expired: 0 }, 'Last 24 hours: 5 done, 0 died.'],
+  [undefined, null],
+])('describes the endings %j', (endings, line) => {
+  expect(endingsLine({ errors: { ...facts({}).errors!, endings } })).toBe(line);
+});
+
 it('calls only a rate limit a rate limit, and blames no timed pause on dead jobs', () => {
   const titles = (change: Partial<QueueDto>, died: number) => {
     const queues = [queue({ paused: true, paused_until: NOW + MIN, ready: 1, ...change })];
@@ -305,6 +330,6 @@ it('gives up sorting by time when there are too many custom IDs', async () => {
 it('offers no retries for a failing type whose jobs are cancelled by cancelOnFailure', () => {
   const failing = [{ queue: 'mail', type: 'order', error: 'no stock', jobs: 0, runs: 5, failed: 5, since: NOW }];
   const [problem] = findProblems({ ...facts({}), errors: { ...facts({}).errors!, failing } });
-  expect(problem).toMatchObject({ error: 'no stock', isUrgent: true, text: expect.stringContaining('are cleaned up and cancelled') });
+  expect(problem).toMatchObject({ error: 'no stock', isUrgent: true, text: expect.stringContaining('if its clean-up succeeds') });
   expect(problem!.retrying).toBeUndefined();
 });

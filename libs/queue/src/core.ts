@@ -23,6 +23,7 @@ export type { ActivityOptions, FleetActivity, TypeFigures } from './fleet/activi
 export type { Fleet, OwnSettings, QueueSettings } from './fleet/fleet.js';
 export type { FleetProcess, ProcessState, ProcessStatus, RunningJob } from './fleet/process.js';
 export type { RecentRuns } from './fleet/recent-runs.js';
+export type { RecentEndings } from './fleet/endings.js';
 export type { AnyBatchHandler, BatchContext, BatchHandler, BatchResults } from './handler/batch-handler.js';
 export { defineJob } from './handler/define-job.js';
 export type { DefinedHandler, DefinedRequest, JobDefinition, JobDefinitionOptions, RequestOptions } from './handler/define-job.js';

@@ -77,6 +77,7 @@ function counts(counters: PoolCounters, figures: FigureRecorder, { outcomes }: L
     if (event.kind === 'expired') figures.dropped(event.job, 'expired');
     if (event.state !== 'dead') return;
     figures.died(event.job, event.kind === 'failed' && event.isDeliberate);
+    if (event.kind === 'failed' && event.error.code === 'discarded' && !event.isDeliberate) figures.diedOfFault(event.job);
     // The job lacks the option if only its handler has it.
     if (event.job.removeOnDead || outcomes.removed.jobOf(event.job)) figures.dropped(event.job, 'removed');
   };

@@ -1,6 +1,6 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
 import type { GroupListDto, QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
-import { allClear, crashes, silentProblems, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
+import { allClear, crashes, endingsLine, silentProblems, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -29,9 +29,7 @@ async function showErrors({ service, answer, isJson }: ClientContext): Promise<v
   answer(
     summary,
     () =>
-      (problems.length > 0 ? `${problems.map(headline).join('')}\n` : '') +
-      retryTable(summary) +
-      (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)),
+      diagnosis(problems, facts) + retryTable(summary) + (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)),
   );
   if (summary.retrying_partial && !isJson) report('only a sample of the waiting jobs was examined, so more may be retrying');
   if (summary.has_more && !isJson) report(`this covers only the ${counted(summary.looked_at, 'job')} that died most recently`);
@@ -88,10 +86,10 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
       const lists = { settings: settings?.queues ?? null, overdue: overdue?.schedules ?? [], active: active?.jobs ?? [] };
       const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, activity, groups, ...lists };
       const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
-      const headlines = (problems.length > 0 ? problems : [allClear(facts)]).map(headline).join('');
+      const headlines = diagnosis(problems.length > 0 ? problems : [allClear(facts)], facts);
       answer(
-        { stats, queues: all.queues, activity, processes, problems },
-        () => `${isLive ? CLEAR_SCREEN : ''}${headlines}\n${screen(stats, all, activity, processes)}`,
+        { stats, queues: all.queues, activity, processes, problems, endings: errors?.endings },
+        () => `${isLive ? CLEAR_SCREEN : ''}${headlines}${screen(stats, all, activity, processes)}`,
       );
       if (!isLive) return;
       hasConnected = true;
@@ -104,9 +102,17 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
   }
 }
 
-function headline({ title, error, text }: Pick<Problem, 'title' | 'error' | 'text'>): string {
+type Headline = Pick<Problem, 'title' | 'error' | 'text'>;
+
+/** Returns the first paragraph of a report, or an empty string if there is nothing to report. */
+function diagnosis(headlines: readonly Headline[], facts: Pick<Facts, 'errors'>): string {
+  const lines = [...headlines.map(headline), endingsLine(facts)].filter(Boolean);
+  return lines.length === 0 ? '' : `${lines.join('\n')}\n\n`;
+}
+
+function headline({ title, error, text }: Headline): string {
   const [first, last] = [title, text].map((line) => plain(line.replaceAll('\u00a0', ' ')));
-  return `${[first, error && firstLine(error, ERROR_WIDTH), last].filter(Boolean).join('\n  ')}\n`;
+  return [first, error && firstLine(error, ERROR_WIDTH), last].filter(Boolean).join('\n  ');
 }
 
 function screen(stats: StatsDto, all: AllQueuesDto, activity: ActivityDto, processes: readonly ProcessDto[]): string {

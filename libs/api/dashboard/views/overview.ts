@@ -15,7 +15,17 @@ import { linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { groupButton, largestGroups } from './groups.js';
 import { activityCharts, typeTable } from './activity.js';
-import { allClear, findProblems, LATE_MS, moment, processCount, strandedNote, waitingSince, type Problem } from '@orchd/api/problems';
+import {
+  allClear,
+  endingsLine,
+  findProblems,
+  LATE_MS,
+  moment,
+  processCount,
+  strandedNote,
+  waitingSince,
+  type Problem,
+} from '@orchd/api/problems';
 import { queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
@@ -31,8 +41,10 @@ export interface OverviewActions {
 export function overview(data: PageData, period: number | null, actions: OverviewActions): TemplateResult {
   const { active, errors, stats } = data;
   const problems = findProblems(data);
+  const endings = endingsLine(data);
   return html`<div class="now">
       ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : calm(data)}
+      ${endings === null ? nothing : html`<p class="endings">${endings}</p>`}
     </div>
     <div class="page">
       ${flow(data)} ${largestGroups(data, actions.perform)}

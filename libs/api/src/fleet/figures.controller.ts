@@ -62,6 +62,8 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       ...retries,
       ...silent,
       ...(deaths > (dead.last_day ?? 0) && { recorded_deaths: deaths }),
+      // The figures lag behind the dead jobs, and a killed process loses its latest ones.
+      endings: { ...silent.endings, died: Math.max(deaths, dead.last_day ?? 0) },
       errors: await withPauses(dead.errors.slice(0, limit), this.storage),
       failing: retries.failing && (await withPauses(retries.failing, this.storage)),
       retrying: retries.retrying?.slice(0, limit),

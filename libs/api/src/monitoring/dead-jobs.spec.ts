@@ -89,6 +89,19 @@ it.each([
 });
 
 it.each([
+  ['expected', 15_000, {}],
+  ['rare', 15_001, {}],
+  ['expected', 15_001, { discarded: 1, faultIds: ['mail-2'] }],
+  ['rare', 0, { discarded: 1, faultIds: ['mail-1'] }],
+  ['rare', 0, { discarded: 1, faultIds: [''] }],
+])('has the verdict %s for a discard %d ms ago if the figures have %j', (verdict, ago, figures) => {
+  const job = { ...dead('550', ago), id: 'welcome-mail-1', isDiscarded: true };
+  const kind = { queue: job.queue, type: job.type };
+  const endings = { ...kind, died: 2, discarded: 0, faultIds: [], undone: 0, ...figures };
+  expect(groupDeadJobs([job], NOW, [{ ...kind, runs: 20, failed: 1, doneInHour: 200 }], [endings])[0]!.verdict).toBe(verdict);
+});
+
+it.each([
   ['aaaaaaaaab', ['a']],
   ['aaabbbb', ['b', 'a']],
   ['aaabbbcccddd', undefined],

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { QueueService, type RecentRuns } from '@orchd/queue';
+import { QueueService, type RecentEndings, type RecentRuns } from '@orchd/queue';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, groupsOf, type Cause } from './error-causes.js';
 import { failingGroups } from './failing-groups.js';
@@ -11,6 +11,8 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 /** Up to this share of a type's jobs can die without suggesting an outage. */
 const RARE_SHARE = 0.02;
+/** Figures lag behind dead jobs, and OrchdJobsDie fires on a single scrape, so a discard has this long to be counted. */
+const COUNTING_MS = 15_000;
 
 type DeadGroup = ErrorGroupDto & { readonly last_day: number };
 
@@ -36,7 +38,9 @@ export class DeadJobs {
     this.#scannedCount = counted;
     await this.#deaths.refresh(count);
     const { jobs: dead, hasMore } = this.#deaths;
-    const errors = groupDeadJobs(dead, Date.now(), await this.queue.fleet.recentRuns().catch(() => []));
+    const { fleet } = this.queue;
+    const [runs, endings] = await Promise.all([fleet.recentRuns().catch(() => []), fleet.recentEndings().catch(() => [])]);
+    const errors = groupDeadJobs(dead, Date.now(), runs, endings);
     return {
       errors,
       last_hour: errors.reduce((sum, group) => sum + group.last_hour, 0),
@@ -48,10 +52,15 @@ export class DeadJobs {
 }
 
 /** Groups are sorted by their size in the last hour, then in the last day, and then in total. */
-export function groupDeadJobs(jobs: readonly Death[], now: number, recent: readonly RecentRuns[] = []): DeadGroup[] {
+export function groupDeadJobs(
+  jobs: readonly Death[],
+  now: number,
+  recent: readonly RecentRuns[] = [],
+  endings: readonly RecentEndings[] = [],
+): DeadGroup[] {
   const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`).flatMap((ofType) => {
-    const runs = recent.find(({ queue, type }) => queue === ofType[0]!.queue && type === ofType[0]!.type);
-    const verdict = judge(inLastHour(ofType, now), runs);
+    const isOfType = ({ queue, type }: RecentRuns | RecentEndings): boolean => queue === ofType[0]!.queue && type === ofType[0]!.type;
+    const verdict = judge(inLastHour(ofType, now), now, recent.find(isOfType), endings.find(isOfType));
     return groupByCause(ofType).map((cause) => ({ ...group(cause, now), verdict }));
   });
   return groups.sort((a, b) => b.last_hour - a.last_hour || b.last_day - a.last_day || b.jobs - a.jobs);
@@ -61,11 +70,18 @@ function inLastHour(jobs: readonly Death[], now: number): Death[] {
   return jobs.filter(({ finishedAt }) => (finishedAt ?? 0) > now - HOUR_MS);
 }
 
-function judge(died: readonly Death[], runs: RecentRuns | undefined): ErrorGroupDto['verdict'] {
+function judge(died: readonly Death[], now: number, runs?: RecentRuns, endings?: RecentEndings): ErrorGroupDto['verdict'] {
   if (died.length === 0 || !runs || runs.failingSince !== undefined) return undefined;
   if (died.length > (died.length + runs.doneInHour) * RARE_SHARE) return undefined;
   // A small share of all jobs can be every job of one tenant.
-  return died.every(({ isDiscarded }) => isDiscarded) && !failingGroups(died) ? 'expected' : 'rare';
+  return areDeliberate(died, now, endings) && !failingGroups(died) ? 'expected' : 'rare';
+}
+
+/** Failed steps and invalid payloads also have the code `discarded`, so the workers' figures must confirm each death. */
+function areDeliberate(died: readonly Death[], now: number, endings?: RecentEndings): boolean {
+  const { discarded = 0, faultIds = [] } = endings ?? {};
+  if (died.filter(({ finishedAt }) => now - (finishedAt ?? 0) > COUNTING_MS).length > discarded) return false;
+  return died.every(({ id, isDiscarded }) => isDiscarded && !faultIds.some((suffix) => id.endsWith(suffix)));
 }
 
 function group({ error, jobs }: Cause<Death>, now: number): DeadGroup {

@@ -8,6 +8,7 @@ import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
 import { overdueRuns } from './overdue-runs.js';
 import { RetryingJobs } from './retrying-jobs.js';
+import { undoneJobs } from './silent-failures.js';
 import { Snapshot } from './snapshot.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
@@ -94,6 +95,11 @@ const LABELLED = {
     'Jobs that expired, or died and were removed, in the last hour. It is absent if they are few.',
     ['queue', 'type', 'reason'],
   ],
+  undone: [
+    'orchd_undone_jobs',
+    'Jobs that failed unexpectedly and were cleaned up by cancelOnFailure in the last hour.',
+    ['queue', 'type'],
+  ],
   suspects: ['orchd_crash_suspects', 'Unfinished jobs that were running during repeated crashes of their processes.', []],
   latency: ['orchd_storage_latency_seconds', 'How long a write takes at least, for the process with workers that waits longest.', []],
   processes: ['orchd_processes', 'Processes with workers, by state: alive, draining or missing.', ['state']],
@@ -140,7 +146,7 @@ export class MetricsController {
     // Lower bounds would look like a backlog that has shrunk.
     const listing = snapshot.cached.then((recent) => (recent?.counts === null ? [] : this.slotWaits.queues(snapshot)));
     const heartbeats = this.queue.fleet.processes();
-    const [cached, counts, queues, unserved, dead, retries, overdue, settings, processes, lateRuns, dropped] = await Promise.all([
+    const [cached, counts, queues, unserved, dead, retries, overdue, settings, processes, lateRuns, dropped, undone] = await Promise.all([
       this.#read(snapshot.cached, null),
       this.#read(snapshot.counts(), null),
       this.#read(listing, []),
@@ -155,6 +161,7 @@ export class MetricsController {
         [],
       ),
       this.#read(this.queue.fleet.droppedJobs(), []),
+      this.#read(undoneJobs(this.queue), []),
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
@@ -174,6 +181,7 @@ export class MetricsController {
     addByType(gauges.overdueRuns, lateRuns, ({ runs }) => runs);
     for (const { queue, type, reason, jobs } of dropped.filter(isDropping).slice(0, MAX_QUEUES))
       gauges.dropped.set({ queue, type, reason }, jobs);
+    addByType(gauges.undone, undone, ({ jobs }) => jobs);
     gauges.suspects.set(retries.crashes?.suspects ?? 0);
     const latenciesMs = processes?.flatMap(({ state, storageLatencyMs: ms }) => (state === 'missing' ? [] : (ms ?? []))) ?? [];
     if (latenciesMs.length > 0) gauges.latency.set(Math.max(...latenciesMs) / MS_PER_S);

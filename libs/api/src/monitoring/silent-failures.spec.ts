@@ -91,11 +91,22 @@ it('reports removed deaths for an hour, and then mentions them in the all-clear'
   expect(allClear(await facts()).text).toMatch(/^In the last 24 hours, 6 jobs died/);
 });
 
+it('reports a single undone failure with its error for an hour', async () => {
+  await start({ cancelOnFailure: true, onCancel: () => undefined });
+  await add(1, 'fail');
+  await pass(58);
+  expect(silentProblems(await facts())).toMatchObject([
+    { title: '1 job of type sync failed and was undone in the last hour', error: expect.stringContaining('SMTP 535') },
+  ]);
+  await pass(5);
+  expect(await titles()).toEqual([]);
+});
+
 it('does not count dead jobs that are kept as dropped', async () => {
   await start();
   await add(6, 'fail');
   await pass(1);
-  expect(await silentFailures(queue)).toEqual({ recorded_deaths: 6 });
+  expect(await silentFailures(queue)).toEqual({ recorded_deaths: 6, endings: { done: 0, died: 6, discarded: 0, undone: 0, expired: 0 } });
 });
 
 it('only mentions a few expiries among many successes', async () => {

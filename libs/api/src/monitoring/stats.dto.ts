@@ -122,7 +122,7 @@ export interface ErrorGroupDto {
   readonly groups?: readonly FailingGroupDto[];
   /**
    * It is `rare` if at most 2% of the type's jobs died in the last hour and the type is not failing. It is `expected` if, in addition, the
-   * handler discarded all of them and they are not confined to a few groups. Otherwise it is absent.
+   * handler discarded all of them on purpose and they are not confined to a few groups. Otherwise it is absent.
    */
   readonly verdict?: 'rare' | 'expected';
 }
@@ -206,6 +206,29 @@ export interface DroppedJobsDto {
   readonly last_at: number;
 }
 
+/** The jobs of one queue and type that failed and were cleaned up by `cancelOnFailure` in the last hour, except for deliberate discards. */
+export interface UndoneJobsDto {
+  readonly queue: string;
+  readonly type: string;
+  readonly jobs: number;
+  /** The first line of the last job's error. */
+  readonly error?: string;
+  /** The start of the minute of the last clean-up, in epoch ms. */
+  readonly last_at?: number;
+}
+
+/** How jobs finished in the last 24 hours, including jobs that have since been deleted or retried. */
+export interface EndingsDto {
+  readonly done: number;
+  /** It includes `discarded`, and is at least `last_day`. */
+  readonly died: number;
+  /** How many jobs died because their handler discarded them on purpose. */
+  readonly discarded: number;
+  /** How many jobs failed, on purpose or not, and were cleaned up by `cancelOnFailure`. */
+  readonly undone: number;
+  readonly expired: number;
+}
+
 /** The errors of the jobs that died most recently, and of those that await a retry. */
 export interface ErrorsDto {
   /** The groups of dead jobs, sorted by their size in the last hour, then in the last day, and then in total. */
@@ -232,6 +255,10 @@ export interface ErrorsDto {
   readonly dropped?: readonly DroppedJobsDto[];
   /** How many deaths the workers recorded in the last 24 hours, including jobs that were deleted or retried. It is absent unless it exceeds `last_day`. */
   readonly recorded_deaths?: number;
+  /** The types with failures that were undone, largest group first. It is absent if there are none. */
+  readonly undone?: readonly UndoneJobsDto[];
+  /** Versions up to 0.7.0 do not send it. */
+  readonly endings?: EndingsDto;
 }
 
 /** How fast a queue's jobs arrive and finish. Each figure is an estimate over the last one or two minutes, and null if it is unknown. */

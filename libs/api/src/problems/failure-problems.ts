@@ -37,7 +37,7 @@ function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): P
     return {
       tone: 'dead',
       title,
-      text: `${share} Its failed jobs are cleaned up and cancelled. ${advice}`,
+      text: `${share} It uses cancelOnFailure, so a failed job is cancelled if its clean-up succeeds, and dies otherwise. ${advice}`,
       error,
       queue,
       isPaused,
@@ -83,10 +83,10 @@ export function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number
   const { isPaused, culprits, target, paused, forGroups, pause } = scopeOf(group, queues);
   const isOngoing = now - last < 60_000;
   const took = last - first;
-  const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
+  const inTime = took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
   const title = isPaused
     ? `${paused} after ${jobs(died)} of type ${type} died`
-    : `${type} is failing${forGroups}: ${jobs(died)} died ${inTime}`;
+    : `${type} ${isOngoing ? 'is' : 'was'} failing${forGroups}: ${jobs(died)} died ${inTime}`;
   const text = isPaused
     ? `${culprits ? '' : `No more jobs will die while ${paused}. `}Fix the cause, resume ${target}, then retry 10 as a test.`
     : isOngoing

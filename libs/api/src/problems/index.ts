@@ -1,5 +1,6 @@
 // The dashboard and `orchd top` share this directory, so that they give the same diagnosis. It runs in browsers too.
 export * from './format.js';
+export { endingsLine } from './endings.js';
 export { crashes } from './failure-problems.js';
 export { allClear, disagreement, findProblems, LATE_MS, mostParked, waitingSince } from './problems.js';
 export type { Facts, Problem } from './problem.js';

@@ -3,7 +3,7 @@ import type { UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { maskText } from '../display/index.js';
 import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
-import { count, duration, fromNow, jobs, moment } from './format.js';
+import { count, duration, fromNow, jobs, moment, roughly } from './format.js';
 import type { Facts, Problem } from './problem.js';
 import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
 import { limitingRate } from './rate-limit.js';
@@ -140,14 +140,22 @@ function fallingBehind(counts: QueueDto, facts: Facts): Problem | null {
   if (oldest === null || now - oldest <= LATE_MS) return null;
   const rate = limitingRate(counts, facts);
   if (rate && !isGrowing(queue, oldest, facts)) return null;
+  const emptyInMs = timeToEmptyMs(queue, facts);
   const sentences = [
     `${areWaiting(ready)}, the oldest for ${duration(now - oldest)}.`,
     parked && `Another ${areWaiting(parked)} for a slot in a group.`,
     rate
       ? `Jobs arrive faster than its rate limit of ${count(rate.jobs)} per ${duration(rate.per_ms)} allows.`
       : active === 0 && 'None is running.',
+    emptyInMs !== null && `The backlog is shrinking, and will be gone in ${roughly(emptyInMs)} at this pace.`,
   ];
-  return { tone: 'waiting', title: `${queue} is falling behind`, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
+  const title = emptyInMs === null ? `${queue} is falling behind` : `${queue} has a backlog`;
+  return { tone: 'waiting', title, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
+}
+
+/** Returns null unless the backlog is known to be shrinking. */
+function timeToEmptyMs(queue: string, { activity }: Pick<Facts, 'activity'>): number | null {
+  return activity?.queues?.find((one) => one.queue === queue)?.empty_in_ms ?? null;
 }
 
 function isGrowing(queue: string, oldest: number, { now, activity }: Facts): boolean {
@@ -159,7 +167,7 @@ function isGrowing(queue: string, oldest: number, { now, activity }: Facts): boo
 function groupsArePaced(queue: string, { now, groups, activity }: Facts): boolean {
   const list = groups.get(queue);
   if (typeof list !== 'object' || list.partial || list.groups.length > MAX_PACED_GROUPS) return false;
-  const emptyInMs = activity?.queues?.find((one) => one.queue === queue)?.empty_in_ms ?? null;
+  const emptyInMs = timeToEmptyMs(queue, { activity });
   return (
     emptyInMs !== null && list.groups.every(({ hold, oldest_at: oldest }) => hold?.reason === 'rate' || now - (oldest ?? now) <= LATE_MS)
   );

@@ -1,5 +1,5 @@
 // These problems leave neither a dead job nor a retrying one behind.
-import type { DroppedJobsDto, OverdueRunsDto } from '../monitoring/stats.dto.js';
+import type { DroppedJobsDto, OverdueRunsDto, UndoneJobsDto } from '../monitoring/stats.dto.js';
 import { count, duration, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 
@@ -10,11 +10,15 @@ export function isDropping({ jobs: lost, done }: Pick<DroppedJobsDto, 'jobs' | '
   return lost >= DROPPING.jobs && lost > (lost + done) * DROPPING.share;
 }
 
-/** Describes up to `max` types with overdue runs, and as many that lose jobs. */
+/** Describes up to `max` types with overdue runs, as many that lose jobs, and as many whose failures were undone. */
 export function silentProblems({ now, errors }: Pick<Facts, 'now' | 'errors'>, max = Infinity): Problem[] {
-  const { overdue_runs: overdue = [], dropped = [] } = errors ?? {};
+  const { overdue_runs: overdue = [], dropped = [], undone = [] } = errors ?? {};
   const losses = dropped.filter(isDropping).slice(0, max);
-  return [...overdue.slice(0, max).map(overdueRuns), ...losses.map((loss) => droppedJobs(loss, now))];
+  return [
+    ...overdue.slice(0, max).map(overdueRuns),
+    ...losses.map((loss) => droppedJobs(loss, now)),
+    ...undone.slice(0, max).map((failures) => undoneJobs(failures, now)),
+  ];
 }
 
 /** Mentions the expiries that are too few to be a problem. */
@@ -32,6 +36,12 @@ function overdueRuns({ type, runs, id, quiet_ms: quietMs, usual_ms: usualMs, sch
   ];
   const title = schedule === undefined ? subject : `${subject}, and the schedule ${schedule} is blocked`;
   return { tone: 'waiting', title, text: sentences.filter(Boolean).join(' '), job: id };
+}
+
+function undoneJobs({ type, jobs: failed, error, last_at: lastAt }: UndoneJobsDto, now: number): Problem {
+  const title = `${jobs(failed)} of type ${type} failed and ${failed === 1 ? 'was' : 'were'} undone in the last hour`;
+  const text = `The last clean-up finished at ${moment(lastAt ?? now, now)}. Undone jobs are listed as cancelled, and are not retried.`;
+  return { tone: 'dead', title, text, error };
 }
 
 function droppedJobs({ queue, type, reason, jobs: lost, last_at: lastAt }: DroppedJobsDto, now: number): Problem {

@@ -16,6 +16,8 @@ export interface Endings {
 export interface RecentEndings extends Pick<Endings, 'died' | 'discarded'> {
   readonly queue: string;
   readonly type: string;
+  /** The `faultIds` of all rows. A job whose id ends with one of them may have died of a fault. */
+  readonly faultIds: string[];
   /** The jobs that were cleaned up after a failure that was not deliberate. */
   undone: number;
   /** The error of the last of those jobs. */
@@ -43,13 +45,14 @@ export function recentEndings(parts: readonly FigurePart[], now: number): Recent
   const kinds = new Map<string, RecentEndings>();
   for (const { minute, rows } of parts.toSorted((a, b) => a.minute - b.minute)) {
     if (minute < Math.floor(now / MINUTE_MS) - MINUTES) continue;
-    for (const { queue, type, died, discarded = 0, undoneFaults, undoneError } of rows) {
+    for (const { queue, type, died, discarded = 0, faultIds, undoneFaults, undoneError } of rows) {
       if (!died && !undoneFaults) continue;
       const key = `${queue} ${type}`;
-      const sum = kinds.get(key) ?? { queue, type, died: 0, discarded: 0, undone: 0 };
+      const sum = kinds.get(key) ?? { queue, type, died: 0, discarded: 0, faultIds: [], undone: 0 };
       kinds.set(key, sum);
       sum.died += died;
       sum.discarded += discarded;
+      if (Array.isArray(faultIds)) sum.faultIds.push(...faultIds);
       if (!undoneFaults) continue;
       sum.undone += undoneFaults;
       sum.undoneError = typeof undoneError === 'string' ? undoneError : '';

@@ -7,8 +7,9 @@ export const MINUTE_MS = 60_000;
 export const MINUTES = 60;
 /** Figures are stored this long after they change, so a busy process makes one write per interval and an idle one makes none. */
 const STORE_AFTER_MS = 5000;
-/** A row has at most 1,450 bytes, so this many fit in a shared record. */
-const ROWS_PER_RECORD = 45;
+/** A row has at most 1,560 bytes, so this many fit in a shared record. */
+const ROWS_PER_RECORD = 41;
+const FAULT_IDS = { max: 10, length: 6 } as const;
 const ERROR_BYTES = 200;
 /** The upper bounds of the buckets of run times, from 1 ms to 14 hours. They are fixed, so that the counts of different processes can be added. */
 const BOUNDS_MS = Array.from({ length: 24 }, (_, i) => [1, 2, 5][i % 3]! * 10 ** Math.floor(i / 3));
@@ -26,6 +27,8 @@ export interface FigureRow {
   died: number;
   /** How many of those jobs a handler discarded deliberately. */
   discarded?: number;
+  /** The last characters of the ids that `diedOfFault` recorded. If there were too many, the last entry is empty and matches every id. */
+  faultIds?: string[];
   /** How many dead jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0, and up to version 0.6.0. */
   removed?: number;
   expired?: number;
@@ -103,6 +106,15 @@ export class FigureRecorder {
     const row = this.#rowOf(job);
     row.died++;
     if (isDeliberate) row.discarded = (row.discarded ?? 0) + 1;
+  }
+
+  /**
+   * Identifies a dead job that has the code `discarded` although no handler chose that. Counts alone cannot show whether an operator has
+   * since repaired this job or deleted a deliberate discard.
+   */
+  diedOfFault(job: Kind & { readonly id: string }): void {
+    const ids = (this.#rowOf(job).faultIds ??= []);
+    if (ids.length <= FAULT_IDS.max) ids.push(ids.length < FAULT_IDS.max ? job.id.slice(-FAULT_IDS.length) : '');
   }
 
   /** Records that the clean-up of a failed job has succeeded. */
