@@ -26,7 +26,7 @@ import { searchedKey, storedKey } from './job/composition.js';
 import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
-import { withFailure } from './saved/final-failure.js';
+import { withFailure, withListedFailures } from './saved/final-failure.js';
 import type { NoRetry } from './saved/no-retry.js';
 import { prepareRetry, retryFrom } from './management/retry-from.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
@@ -305,7 +305,8 @@ export class QueueService {
   async list(query: ListQuery & Pick<JobSearch, 'offset'> = {}): Promise<JobList> {
     this.#ignored.check('list (search has more filters)', query, [...LIST_FIELDS, 'offset'], ['beforeId']);
     const { jobs, nextCursor } = await listJobs(this.storage, query);
-    return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };
+    const listed = jobs.map(query.brief ? toBriefJob : (record) => toJob(record));
+    return { jobs: await withListedFailures(this.storage, listed), nextCursor };
   }
 
   /** Resolves with a page of the jobs that match a filter, highest id first. With `patienceMs`, a page can be short even if more jobs match. */

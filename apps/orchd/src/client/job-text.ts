@@ -42,7 +42,7 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
     `${job.attempts}/${job.max_attempts}`,
     age(now - job.created_at),
     ...columns.map(([, cell]) => cell(job) ?? '-'),
-    firstLine(job.retrying?.error ?? job.error?.message ?? '', ERROR_WIDTH),
+    firstLine(job.failure?.message ?? job.retrying?.error ?? job.error?.message ?? '', ERROR_WIDTH),
   ]);
   return table(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', ...columns.map(([head]) => head), 'LAST ERROR'], rows);
 }

@@ -311,6 +311,7 @@ function summary(job: ListedJobDto, { processes }: PageData): Content {
         ? `Done ${duration(job.finished_at - job.created_at)} after it was added`
         : `Done in ${duration(job.finished_at - job.started_at)}`;
     case 'cancelled':
+      if (job.failure) return html`Failed with <code><bdi>${errorSummary(job.failure.message)}</bdi></code>`;
       return hasExpired(job) ? 'Expired before it started' : 'Cancelled';
   }
 }

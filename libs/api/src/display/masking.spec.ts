@@ -56,6 +56,10 @@ describe('maskJob', () => {
     });
   });
 
+  it('masks the failure of a cancelled job', () => {
+    expect(maskJob({ type: 'http', payload, failure: { message: 'body-secret' } }).failure.message).toBe('[secret]');
+  });
+
   it('masks only the errors of other types', () => {
     const job = { type: 'mail', payload, error: { message: 'smtp://me:pw@mail refused' } };
     expect(maskJob(job)).toEqual({ ...job, error: { message: 'smtp://me:[secret]@mail refused' } });

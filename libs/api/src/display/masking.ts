@@ -62,7 +62,19 @@ function maskSecret(text: string, secret: string): string {
 }
 
 /** The fields of a job that can quote its request. */
-const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique', 'waiting', 'retrying', 'repairs'];
+const QUOTING_FIELDS = [
+  'error',
+  'failure',
+  'earlier_errors',
+  'log',
+  'progress',
+  'result',
+  'group',
+  'unique',
+  'waiting',
+  'retrying',
+  'repairs',
+];
 
 /**
  * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the

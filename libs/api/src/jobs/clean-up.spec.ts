@@ -1,9 +1,10 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { QueueService } from '@orchd/queue';
 import { StorageAdapter, type JobRecord } from '@orchd/storage';
 import { CLEAN_UP_VALUE } from '@orchd/storage/internal';
 import type { AuditDto } from '../access/access.dto.js';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
+import type { JobPageDto } from './job.dto.js';
 
 let api: TestApi;
 let queue: QueueService;
@@ -41,6 +42,21 @@ it.each(['/jobs/order/cancel?', '/jobs/order/cancel?children=true&', '/bulk/canc
     expect(entries.filter(({ input }) => input.force === 'true')).toHaveLength(1);
   },
 );
+
+it('returns the failure of a cancelled job, and reads no saved values to list other jobs', async () => {
+  const failure = { code: 'failed', message: 'no stock', at: 1 };
+  await queue.cancel('order');
+  const order = await claim();
+  await storage.save(order, 'orchd:failure', JSON.stringify({ error: failure }));
+  await storage.ack(order);
+  await queue.enqueue({ id: 'plain', type: 'order' });
+  await queue.cancel('plain');
+  const saved = jest.spyOn(storage, 'saved');
+  const { jobs } = (await api.call<JobPageDto>('GET', '/jobs', as('read'))).body;
+  expect(jobs.map((job) => job.failure)).toEqual([failure, undefined, undefined]);
+  expect(saved.mock.calls.map(([id]) => id)).toEqual(['order']);
+  expect((await api.call('GET', '/jobs/order', as('read'))).body).toMatchObject({ failure });
+});
 
 it('rejects force if it is not a boolean, or has no meaning for the action', async () => {
   for (const path of ['/jobs/order/cancel?force=1', '/bulk/delete?all=true&force=true']) {

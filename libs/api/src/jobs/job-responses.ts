@@ -56,6 +56,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     finished_at: job.finishedAt,
     progress: job.progress,
     error: job.error,
+    ...(job.failure && { failure: job.failure }),
     ...(retrying && { retrying }),
     ...(job.cleanUp && { clean_up: job.cleanUp }),
     ...(job.waitsFor && { waits_for: job.waitsFor }),

@@ -46,6 +46,8 @@ export type ListedJobDto = {
   progress: JobProgressDto | null;
   /** The most recent failure. It is kept even if the job succeeds later. */
   error: JobErrorDto | null;
+  /** The error for which `cancelOnFailure` has cancelled the job. Lists include it once the job's state is `cancelled`. */
+  failure?: JobErrorDto;
   /** Present while the job is waiting for a retry after a failed attempt, either its own or that of a step. */
   retrying?: JobFailureDto;
   /** Present if a delayed job waits for its group, its children or a signal, rather than for its run time. */

@@ -3,6 +3,7 @@ import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapt
 import { IgnoredOptions } from '../ignored-options.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { defaultLog, inWords, jobLog, type Log } from '../logging/log.js';
+import { readFailure, type FinalFailure } from '../saved/final-failure.js';
 import { lastValue } from './observable.js';
 
 /**
@@ -131,6 +132,14 @@ export class JobEvents {
     if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown, step));
   }
 
+  /** @internal Emits `cancelled` with the job's `failure`. If the failure cannot be read, the event is emitted without it. */
+  emitCancelled(storage: StorageAdapter, job: JobRecord): void {
+    if (!this.hasListeners(['cancelled'], job)) return;
+    const emit = (saved?: FinalFailure): void => this.emit(['cancelled'], null, job, saved?.error && { failure: saved.error });
+    if (job.cleanUp) this.#track(readFailure(storage, job.id).then(emit, () => emit()));
+    else emit();
+  }
+
   /** @internal Emits `cancelled` if that is how the delivery finished. Only the storage knows, because any process can cancel a job. */
   emitIfCancelled(storage: StorageAdapter, delivered: JobRecord): void {
     if (this.#matching('cancelled', delivered).length === 0) return;
@@ -138,7 +147,7 @@ export class JobEvents {
       const isCancelled = stored?.state === 'cancelled' && stored.cancelRequested && stored.starts === delivered.starts;
       if (!isCancelled || this.#cancelled.has(delivered)) return;
       this.#cancelled.add(delivered);
-      this.emit(['cancelled'], null, stored);
+      this.emitCancelled(storage, stored);
     };
     this.#track(storage.get(delivered.id).then(check, () => undefined));
   }

@@ -12,7 +12,7 @@ export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload'
   readonly childCounts?: ChildCounts;
   /**
    * The error for which `cancelOnFailure` has cancelled the job. It is absent after any other cancellation. `onCancel`, `get`, `waitFor` and
-   * `JobFailedError` provide it, but lists and events do not.
+   * `JobFailedError` provide it. Once the job's state is `cancelled`, so do `list`, `search` and the `cancelled` event.
    */
   readonly failure?: RecordedError;
 }

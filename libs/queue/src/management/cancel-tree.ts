@@ -12,7 +12,7 @@ const STOP_TIMEOUT_MS = 3000;
 export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: CancelOptions): Promise<JobRecord> {
   if (options?.dead) await assertNotSuperseded(storage, id);
   const job = await storage.cancel(id, options);
-  if (job.state === 'cancelled') events.emit(['cancelled'], null, job);
+  if (job.state === 'cancelled') events.emitCancelled(storage, job);
   return job;
 }
 

@@ -4,6 +4,7 @@ import { checkInteger } from '@orchd/storage/internal';
 import { searchedKey } from '../job/composition.js';
 import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
+import { withListedFailures } from '../saved/final-failure.js';
 import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 
 /** A filter, and the page of its matches to return. `order` defaults to `newest`, the highest id first, if the storage supports that. */
@@ -46,8 +47,9 @@ export async function searchJobs(storage: StorageAdapter, search: JobSearch): Pr
   const exact = cursor === undefined && !offset ? await lookUp(storage, filter, query, tests) : [];
   const isInterrupted = nextCursor !== null && jobs.length < limit && order !== 'ended';
   const reached = isInterrupted ? await storage.get(nextCursor) : null;
-  const convert = brief ? toBriefJob : (record: JobRecord) => toJob(record);
-  return { jobs: jobs.map(convert), nextCursor, exact: exact.map(convert), ...(reached && { scannedTo: reached.createdAt }) };
+  const convert = (records: readonly JobRecord[]) =>
+    withListedFailures(storage, records.map(brief ? toBriefJob : (record) => toJob(record)));
+  return { jobs: await convert(jobs), nextCursor, exact: await convert(exact), ...(reached && { scannedTo: reached.createdAt }) };
 }
 
 /** Resolves with one page of the jobs that match the query and pass the tests. */

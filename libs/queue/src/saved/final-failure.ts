@@ -4,6 +4,9 @@ import { parseStored, type Job } from '../job/job.js';
 import { RESERVED } from './reserved.js';
 import { firstSaved } from './saved-values.js';
 
+/** A long list must not occupy all of the storage's connections. */
+const READS_AT_A_TIME = 8;
+
 export interface FinalFailure {
   /** Absent after any other cancellation, when the value only records the progress of the clean-up. */
   readonly error?: RecordedError;
@@ -20,6 +23,18 @@ export interface FinalFailure {
 export async function readFailure(storage: StorageAdapter, id: string): Promise<FinalFailure | undefined> {
   const value = await firstSaved(storage, id, { of: 'steps', prefix: RESERVED.failure });
   return value?.text ? (parseStored(value.text) as FinalFailure) : undefined;
+}
+
+/** Adds `failure` to the cancelled jobs of a list. Their `error` stays as it is stored, because that is what filters match. */
+export async function withListedFailures(storage: StorageAdapter, jobs: readonly Job[]): Promise<readonly Job[]> {
+  const unread = jobs.filter(({ state, cleanUp }) => state === 'cancelled' && cleanUp);
+  const failed = new Map<Job, Job>();
+  const read = async (job: Job): Promise<void> => {
+    const failure = (await readFailure(storage, job.id))?.error;
+    if (failure) failed.set(job, { ...job, failure });
+  };
+  while (unread.length > 0) await Promise.all(unread.splice(0, READS_AT_A_TIME).map(read));
+  return jobs.map((job) => failed.get(job) ?? job);
 }
 
 /** Adds the `failure` of a job that has one, and lists it among the job's errors. Only a job with a clean-up costs a read. */

@@ -67,6 +67,19 @@ it('reports no failure after a cancellation', async () => {
   expect([(await w.finish()).failure, w.ran]).toEqual([undefined, ['refund undefined']]);
 });
 
+it.each([
+  ['has finished', onCancel],
+  ['was skipped', (_: Job, ctx: CancelContext) => ctx.step('refund', fail)],
+])('reports the failure in lists and in the event if the clean-up %s', async (_, cleanUp) => {
+  const { queue, registry } = w.f;
+  const event = new Promise((resolve) => registry.events.on('cancelled', resolve));
+  await w.start(fail, { ...options, onCancel: cleanUp });
+  if ((await w.finish()).state === 'dead') await queue.cancel(w.id, { dead: true, force: true });
+  const { jobs, exact } = await queue.search({ text: w.id, brief: true });
+  const found = [await event, ...jobs, ...exact, ...(await queue.list()).jobs];
+  expect(found).toMatchObject(new Array(4).fill({ state: 'cancelled', failure: noStock }));
+});
+
 it('gives the clean-up its own attempts, and new ones after a retry', async () => {
   const attempts: number[] = [];
   await w.start(fail, { ...options, onCancel: (_, { attempt }) => attempts.push(attempt) && w.work('read', 4)() });

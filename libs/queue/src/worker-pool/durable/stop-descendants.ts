@@ -38,7 +38,7 @@ export async function stopDescendants(
 async function cancelIfOpen(storage: StorageAdapter, events: JobEvents, id: string): Promise<void> {
   try {
     const job = await storage.cancel(id);
-    if (job.state === 'cancelled') events.emit(['cancelled'], null, job);
+    if (job.state === 'cancelled') events.emitCancelled(storage, job);
   } catch (error) {
     if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
   }
