@@ -62,7 +62,7 @@ try {
   await runUntil(deployAt, 500);
   await runUntil(Date.now(), 5000);
   await withDashboard(await start(5000), '#/overview?range=week', async (page) => {
-    await page.getByText('Median run time by type').waitFor();
+    await page.getByText('Mean run time by type').waitFor();
     const { y, height } = await page.locator('.activity').boundingBox();
     await page.screenshot({
       path: join(root, 'docs/week.png'),

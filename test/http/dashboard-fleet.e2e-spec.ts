@@ -1,5 +1,5 @@
 import { expect, it } from '@jest/globals';
-import type { AuditDto, ProcessListDto, QueueSettingsListDto } from 'orchd/api';
+import type { ActivityDto, AuditDto, ProcessListDto, QueueSettingsListDto } from 'orchd/api';
 import type { Page } from 'playwright-core';
 import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
@@ -119,6 +119,47 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.locator('text=Retried 25 jobs').waitFor();
     const { entries } = await get<AuditDto>(service, '/audit');
     expect(entries).toMatchObject([{ count: 25, last_at: expect.any(Number) }]);
+  });
+
+  it('summarizes the range until a period is selected, and charts the mean run time if it is known', async () => {
+    const service = await orchd.start();
+    const jobs = new JobClient(service);
+    await jobs.reached(await jobs.accepted({ work_ms: 1 }), 'done');
+    const real = await get<ActivityDto>(service, '/activity?range=week');
+    for (const means of [real.mean_ms, real.types![0]!.mean_ms_by_period]) expect(means).toContainEqual(expect.any(Number));
+    const series = (rest: number | null, ...first: (number | null)[]) => real.done.map((_, period) => first[period] ?? rest);
+    const old = { ...real, known: real.done.map(() => true), died: series(0, 17, 23), p50_ms: series(null, 5000, 5000, 5000) };
+    const { page, complaints } = await open(`${service.url}/dashboard#/overview?range=week`);
+    const showMeans = async (means?: (number | null)[]) => {
+      await page.route(/\/activity/, (route) => route.fulfill({ json: { ...old, mean_ms: means } }));
+      await page.reload();
+    };
+    const chart = (hasText: RegExp) => page.locator('.chart', { hasText }).waitFor();
+
+    await showMeans(series(null, null, 2100, 4800));
+    await chart(/Jobs died\s+40\s+total\s+peak 23/);
+    await chart(/mean\s+4\.8\ss\s+latest/);
+    expect(await page.locator('.over .start').boundingBox()).toMatchObject({ width: 0 });
+    await page.press('.charts', 'Home');
+    await chart(/Jobs died\s+17\s+peak 23/);
+    await chart(/mean\s+unknown/);
+    await showMeans(series(0));
+    await chart(/mean\s+0\ss/);
+    expect(await page.locator('.charts').innerHTML()).not.toContain('NaN');
+    await showMeans();
+    await chart(/median\s+≤\s5\ss/);
+    expect(complaints).toEqual([]);
+  });
+
+  it('shows why a cancelled job has failed, without credentials', async () => {
+    const service = await orchd.start();
+    const job = await get<object>(service, `/jobs/${await new JobClient(service).accepted({ work_ms: 1 })}`);
+    const failure = { code: 'failed', message: 'smtp://me:pw@mail is down', at: 1 };
+    const json = { jobs: [{ ...job, state: 'cancelled', finished_at: 1, failure }], next_cursor: null };
+    const { page } = await open('about:blank');
+    await page.route(/\/jobs\?/, (route) => route.fulfill({ json }));
+    await page.goto(`${service.url}/dashboard#/jobs?state=cancelled`);
+    expect(await page.locator('td.text').innerText()).toContain('Failed with smtp://me:[secret]@mail is down');
   });
 
   it('keeps the range and the filters of the charts in the URL', async () => {

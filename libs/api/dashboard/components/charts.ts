@@ -10,7 +10,7 @@ const HEIGHT = 72;
 /** A label that starts further along the axis would be cut off. */
 const LAST_LABEL = 0.91;
 
-/** The period that the user has selected. If it is null, the charts report the current period. */
+/** The period that the user has selected. If it is null, the charts summarize the whole range. */
 export interface Cursor {
   readonly index: number | null;
   readonly moveTo: (index: number | null) => void;
@@ -19,20 +19,44 @@ export interface Cursor {
 interface Chart {
   readonly name: string;
   readonly tone: string;
-  /** A run time is null in a period without runs. */
-  readonly values: readonly (number | null)[];
+  /** A run time is null in a period without runs, and undefined if the runs were not timed. */
+  readonly values: readonly (number | null | undefined)[];
+  /** The figure that is shown until a period is selected. */
+  readonly summary: keyof typeof SUMMARIES;
   /** The smallest top of the scale, so that a single failure does not look like a spike. */
   readonly minTop: number;
   readonly format: (value: number) => string;
 }
 
-const COUNT = { minTop: 10, format: count };
-/** A steady run time stays at the bottom of its chart, so that only a large change stands out. */
-const RUN_TIME_HEADROOM = 5;
+const SUMMARIES = {
+  total: (values: number[]) => values.reduce((sum, value) => sum + value, 0),
+  peak: (values: number[]) => Math.max(...values),
+  latest: (values: number[]) => values.at(-1)!,
+};
 
-function runTime(name: string, values: Chart['values'] = []): Chart {
-  const shortest = Math.min(...values.filter((ms) => ms !== null));
-  return { name, tone: 'running', values, minTop: RUN_TIME_HEADROOM * shortest, format: (ms) => `≤\u00a0${duration(ms)}` };
+const COUNT = { summary: 'total', minTop: 10, format: count } as const;
+const RUN_TIME = { summary: 'latest', tone: 'running' } as const;
+/** A steady run time stays low in its chart, so that a change stands out. Rounding alone can multiply a percentile by 2.5. */
+const HEADROOM = { mean: 2, percentile: 5 };
+/** Differences between shorter means are noise, and a mean can be 0. */
+const MIN_MEAN_TOP_MS = 10;
+
+function shortest(values: Chart['values']): number {
+  return Math.min(...values.filter((ms) => ms != null));
+}
+
+function percentile(name: string, values: Chart['values'] = []): Chart {
+  return { ...RUN_TIME, name, values, minTop: HEADROOM.percentile * shortest(values), format: (ms) => `≤\u00a0${duration(ms)}` };
+}
+
+function mean(name: string, means: Chart['values'] = [], medians: Chart['values'] = []): Chart {
+  const values = medians.map((median, period) => means[period] ?? (median === null ? null : undefined));
+  return { ...RUN_TIME, name, values, minTop: Math.max(MIN_MEAN_TOP_MS, HEADROOM.mean * shortest(values)), format: duration };
+}
+
+/** Versions up to 0.7.0 record no exact run times. If all runs are theirs, the charts show medians. */
+function hasMeans({ mean_ms: means = [], p50_ms: medians = [] }: ActivityDto): boolean {
+  return means.some((ms) => ms !== null) || medians.every((ms) => ms === null);
 }
 
 function totals(activity: ActivityDto): Chart[] {
@@ -40,16 +64,16 @@ function totals(activity: ActivityDto): Chart[] {
     { ...COUNT, name: 'Jobs done', tone: 'done', values: activity.done },
     { ...COUNT, name: 'Failed runs', tone: 'failed', values: activity.failed ?? [] },
     { ...COUNT, name: 'Jobs died', tone: 'dead', values: activity.died },
-    { name: 'Longest wait', tone: 'waiting', values: activity.longest_wait_ms, minTop: 10_000, format: duration },
-    runTime('Run time, median', activity.p50_ms),
-    runTime('Run time, p95', activity.p95_ms),
+    { name: 'Longest wait', tone: 'waiting', values: activity.longest_wait_ms, summary: 'peak', minTop: 10_000, format: duration },
+    hasMeans(activity) ? mean('Run time, mean', activity.mean_ms, activity.p50_ms) : percentile('Run time, median', activity.p50_ms),
+    percentile('Run time, p95', activity.p95_ms),
   ];
 }
 
 /**
  * Draws charts with a shared time axis and cursor, so that cause and effect line up.
  *
- * @param types have charts of their own, because the combined percentiles hide a rare type that has become slower
+ * @param types have charts of their own, because the combined run times hide a rare type that has become slower
  */
 export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], { index, moveTo }: Cursor): TemplateResult {
   const { from, known = [], starts = [], period_ms: periodMs = MINUTE_MS } = activity;
@@ -57,13 +81,16 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
   const last = length - 1;
   const shown = Math.min(index ?? last, last);
   const labelOf = (period: number) => periodLabel(from + period * periodMs, periodMs);
-  const draw = (chart: Chart) => drawChart(chart, known, shown, labelOf);
+  const draw = (chart: Chart) => drawChart(chart, known, index === null ? null : shown, labelOf);
   const ticks = timeTicks(from, length * periodMs);
   const axis = html`<div class="axis" aria-hidden="true">
     ${ticks.map(({ position, label }) => (position > LAST_LABEL ? nothing : html`<small .style=${leftAt(position)}>${label}</small>`))}
   </div>`;
   const combined = totals(activity);
-  const byType = types.flatMap(({ type, p50_ms_by_period: values }) => (values ? runTime(type, values) : []));
+  const byType = types.flatMap(({ type, mean_ms_by_period: means, p50_ms_by_period: medians }) => {
+    if (!medians) return [];
+    return hasMeans(activity) ? mean(type, means, medians) : percentile(type, medians);
+  });
   const failureStart = periodMs === MINUTE_MS ? findFailureStart(activity.died, known) : null;
   const point = (event: PointerEvent) => {
     const box = (event.currentTarget as Element).querySelector('.over')!.getBoundingClientRect();
@@ -81,12 +108,11 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
     moveTo(Math.min(last, Math.max(0, to)));
   };
   const spoken = index === null ? [] : combined.map((chart) => `. ${chart.name}: ${valueText(chart, known, shown)}`);
+  const startNote = starts[shown] ? `, ${processCount(starts[shown])} started` : '';
+  const selection = html`<b>${labelOf(shown)}</b>${shown === last ? ' so far' : ''}${startNote}`;
   return html`<p class="legend">
       <small aria-live="polite" aria-atomic="true"
-        ><b>${labelOf(shown)}</b>${shown === last ? ' so far' : ''}${starts[shown] ? `, ${processCount(starts[shown])} started` : ''}<span
-          class="sr"
-          >${spoken}</span
-        ></small
+        >${index === null ? 'Select a period to see its figures.' : selection}<span class="sr">${spoken}</span></small
       >
       <small>Counts per ${PERIOD_NAMES[periodMs] ?? duration(periodMs)}. ▼ marks a process start.</small>
     </p>
@@ -105,7 +131,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
         byType.length < 2
           ? nothing
           : html`<div class="by-type">
-              <h3>Median run time by type</h3>
+              <h3>${hasMeans(activity) ? 'Mean' : 'Median'} run time by type</h3>
               ${byType.map(draw)} ${axis}
             </div>`
       }
@@ -116,7 +142,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
         ${index === null ? nothing : html`<i class="at" .style=${leftAt((shown + 0.5) / length)}></i>`}
       </div>
     </div>
-    ${known.includes(false) ? html`<p><small>Grey periods are unknown, because no process with workers reported on them.</small></p>` : nothing}
+    ${known.includes(false) ? html`<p><small>Grey periods are unknown: either no workers were running, or their figures were lost.</small></p>` : nothing}
     ${activity.process === 'fleet' ? nothing : html`<p><small>This storage cannot share figures, so they cover only the process that responded.</small></p>`}`;
 }
 
@@ -131,11 +157,19 @@ function valueText(chart: Chart, known: readonly boolean[], period: number): str
   return value == null ? 'no runs' : chart.format(value);
 }
 
+function rangeFigure(chart: Chart, known: readonly boolean[], measured: number[]): TemplateResult {
+  const { summary, format, values } = chart;
+  if (measured.length > 0) return html`<b>${format(SUMMARIES[summary](measured))}</b> <small>${summary}</small>`;
+  const isIdle = !values.includes(undefined) && values.some((_, period) => !isUnknown(chart, known, period));
+  return html`<b>${isIdle ? 'no runs' : 'unknown'}</b>`;
+}
+
 /** Draws consecutive values as one shape, and shades the unknown periods. */
-function drawChart(chart: Chart, known: readonly boolean[], shown: number, labelOf: (period: number) => string): TemplateResult {
+function drawChart(chart: Chart, known: readonly boolean[], selected: number | null, labelOf: (period: number) => string): TemplateResult {
   const { name, tone, minTop, format } = chart;
-  const values = chart.values.map((value, period) => (isUnknown(chart, known, period) ? null : value));
-  const peak = Math.max(0, ...values.map((value) => value ?? 0));
+  const values = chart.values.map((value, period) => (isUnknown(chart, known, period) ? null : (value ?? null)));
+  const measured = values.filter((value) => value !== null);
+  const peak = Math.max(0, ...measured);
   const top = Math.max(peak, minTop) * 1.2;
   const step = (value: number | null, period: number) => {
     if (value === null) return '';
@@ -145,8 +179,10 @@ function drawChart(chart: Chart, known: readonly boolean[], shown: number, label
   const gaps = values.map((_, period) => (isUnknown(chart, known, period) ? `M${period} 4h1V${HEIGHT}h-1z` : '')).join('');
   const peakText = peak > 0 ? `peak ${format(peak)}` : '';
   const summary = peak > 0 ? `${peakText}, first reached at ${labelOf(values.indexOf(peak))}` : 'none recorded';
+  const figure = selected === null ? rangeFigure(chart, known, measured) : html`<b>${valueText(chart, known, selected)}</b>`;
+  const showsPeak = selected === null && chart.summary === 'peak';
   return html`<div class="chart ${tone}">
-    <div><small title=${name}>${name}</small> <b>${valueText(chart, known, shown)}</b> <small>${peakText}</small></div>
+    <div><small title=${name}>${name}</small> ${figure} <small>${showsPeak ? '' : peakText}</small></div>
     <svg viewBox="0 0 ${values.length} ${HEIGHT}" preserveAspectRatio="none" role="img" aria-label="${name}: ${summary}">
       <path class="unknown" d=${gaps}></path>
       <path d=${values.map(step).join('')}></path>

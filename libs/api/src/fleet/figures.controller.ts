@@ -86,19 +86,21 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       failed: activity.failed,
       died,
       longest_wait_ms: longestWaitMs,
+      mean_ms: activity.meanMs,
       p50_ms: activity.p50Ms,
       p95_ms: activity.p95Ms,
       starts: activity.starts,
       known,
       queues: this.#trend.rates(finishedPerMinute).filter((rates) => rates.queue === (queue ?? rates.queue)),
       rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,
-      types: types.map(({ type, runs, failed, p50Ms, p95Ms, p50MsByPeriod }) => ({
+      types: types.map(({ type, runs, failed, p50Ms, p95Ms, p50MsByPeriod, meanMsByPeriod }) => ({
         type,
         runs,
         failure_rate: failed / runs,
         p50_ms: p50Ms,
         p95_ms: p95Ms,
         p50_ms_by_period: p50MsByPeriod,
+        mean_ms_by_period: meanMsByPeriod,
       })),
     };
   }
