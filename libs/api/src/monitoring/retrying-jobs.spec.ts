@@ -63,3 +63,8 @@ it('reports a type whose jobs are cancelled by cancelOnFailure, although none is
   expect(await summary()).toMatchObject({ failing: [{ type: 'order', error: 'no stock', jobs: 0, failed: 5 }] });
   expect((await api.call('GET', '/metrics')).text).toMatch(/^orchd_failing_runs_ratio\{.*"order".*\} 1$/m);
 });
+
+it('counts undone failures in a metric, except for the deliberate ones', async () => {
+  for (const isDeliberate of [false, false, true]) queue.fleet.figures.undone({ queue: 'default', type: 'order' }, '503', isDeliberate);
+  expect((await api.call('GET', '/metrics')).text).toMatch(/^orchd_undone_jobs\{queue="default",type="order"\} 2$/m);
+});

@@ -117,3 +117,14 @@ it('only mentions a few expiries among many successes', async () => {
   expect(await titles()).toEqual([]);
   expect(allClear(await facts()).text).toContain('6 jobs expired in the last hour.');
 });
+
+it('suspects every dead job once a minute has too many faults to identify', async () => {
+  await start();
+  const ids = Array.from({ length: 30 }, (_, i) => `job-${10 + i}`);
+  for (const id of ids) {
+    const job = { id: `long-${id}`, queue: 'default', type: 'sync' };
+    queue.fleet.figures.died(job);
+    queue.fleet.figures.diedOfFault(job);
+  }
+  expect(await queue.fleet.recentEndings()).toMatchObject([{ faultIds: [...ids.slice(0, 10), ''] }]);
+});
