@@ -60,6 +60,42 @@ it('reports silent runs after ten times the usual time and until they are cancel
   expect(await titles()).toEqual([]);
 });
 
+it.each([
+  { hours: 13, succeeds: true, isUsual: true },
+  { hours: 1, succeeds: true, isUsual: false },
+  { hours: 13, succeeds: false, isUsual: false },
+])('allows twice a silence only if successful runs have reached it far apart: %j', async ({ hours, succeeds, isUsual }) => {
+  await start();
+  for (let i = 0; i < 40; i++) ranFor(1);
+  for (let i = 0; i < 2; i++) {
+    await add(1, 'hang');
+    await pass(3);
+    if (!succeeds) await queue.bulk('cancel', { type: 'sync', states: ['active'] });
+    hung[i]!.finish();
+    await pass(5);
+    clock.advance(hours * 60 * MINUTE_MS);
+  }
+  await add(1, 'hang');
+  await pass(5);
+  expect(await titles()).toEqual(isUsual ? [] : ['A run of sync is overdue']);
+  await pass(2);
+  expect(await titles()).toEqual(['A run of sync is overdue']);
+});
+
+it.each([null, 'x', [null], [{ id: 7, type: 'sync', quietMs: 1e9 }]].map((runs) => [runs]))(
+  'ignores the malformed quiet runs %j',
+  async (quietRuns) => {
+    await start();
+    ranFor(1);
+    await add(1, 'hang');
+    await pass(2);
+    const text = JSON.stringify({ status: { id: 'bad', queues: {}, quietRuns }, missingAfterMs: MINUTE_MS });
+    await queue.storage.changeRecord({ kind: 'process', name: 'bad', text });
+    expect(await queue.fleet.processes()).toHaveLength(2);
+    expect(await titles()).toEqual(['A run of sync is overdue']);
+  },
+);
+
 it('reports a type without a usual time only if it blocks a schedule', async () => {
   await start();
   await add(1, 'hang');

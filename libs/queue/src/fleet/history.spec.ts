@@ -3,7 +3,7 @@ import { OrchdError } from '@orchd/storage/core';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import type { Log } from '../logging/log.js';
-import { FigureRecorder, MINUTE_MS } from './figure-recorder.js';
+import { FigureRecorder, MINUTE_MS, namePrefix } from './figure-recorder.js';
 import { Fleet } from './fleet.js';
 import { HistoryWriter } from './history-writer.js';
 
@@ -122,6 +122,56 @@ it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type'
     true,
   ]);
   expect([p50Ms![i - 1], known[i - 1]]).toEqual([null, false]);
+});
+
+it('keeps the endings and the mean in the sums, and leaves the runs of older workers out of the mean', async () => {
+  const { figures } = start();
+  const minute = clock.wallMs() / MINUTE_MS;
+  const rows = [{ ...MAIL, done: 5, failed: 0, died: 0, longestWaitMs: 0, runs: { 3: 5 } }];
+  await storage.changeRecord({ kind: 'figures', name: `${namePrefix(minute)}.old.0`, text: JSON.stringify({ minute, rows }) });
+  for (const ms of [2100, 4801]) figures.ran(MAIL, 'done', ms);
+  for (const isDeliberate of [true, false]) figures.died(MAIL, isDeliberate);
+  figures.undone(MAIL, 'a bug');
+  figures.dropped(MAIL, 'expired');
+  await pass(15);
+  await loseFigures();
+  expect(await reader().endings()).toEqual({ done: 7, died: 2, discarded: 1, undone: 1, expired: 1 });
+  expect((await reader().activity(undefined, { range: 'day' })).meanMs!.slice(-2)).toEqual([3450.5, null]);
+});
+
+it('stores rows with the longest names and errors', async () => {
+  const { figures, stop } = start();
+  for (let i = 0; i < 100; i++) {
+    const job = { id: 'i'.repeat(128), queue: 'q'.repeat(64), type: String(i).padEnd(128, 't') };
+    for (let ms = 1 / 3; ms < 1e8; ms *= 2) figures.ran(job, 'failed', ms);
+    figures.undone(job, '"'.repeat(5000));
+  }
+  await stop();
+  expect(await reader().recentEndings()).toHaveLength(100);
+});
+
+it('keeps the hour of other processes on the WAL', async () => {
+  Object.assign(storage, { capabilities: { ...storage.capabilities, kind: 'wal', shared: true } });
+  const [service, worker] = [start(), new FigureRecorder(storage, clock)];
+  worker.died(MAIL);
+  await worker.close();
+  await pass(10);
+  const writes = jest.spyOn(storage, 'changeRecord');
+  await service.stop();
+  expect(writes.mock.calls.flat().filter(({ name }) => worker.wrote(name))).toMatchObject([
+    { kind: 'figures', durable: true, ttlMs: 51 * MINUTE_MS },
+  ]);
+});
+
+it('adds up the usual runs once a minute', async () => {
+  const fleet = reader();
+  const seen = [];
+  for (let i = 0; i < 3; i++) {
+    fleet.figures.ran(MAIL, 'done', 1);
+    seen.push((await fleet.usualRuns()).get('mail')!.runs);
+    await pass(0.5);
+  }
+  expect(seen).toEqual([1, 1, 3]);
 });
 
 it('rejects an unknown range', async () => {

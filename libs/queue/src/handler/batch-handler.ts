@@ -1,6 +1,5 @@
 import { isNativeError } from 'node:util/types';
 import type { Job } from '../job/job.js';
-import { fatal } from './context-errors.js';
 import type { Handler } from './handler.js';
 import type { JobContext } from './job-context.js';
 import { lastValue, type OrObservable } from './observable.js';
@@ -41,7 +40,7 @@ export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchCon
   if (!Array.isArray(returned) || returned.length !== jobs.length) {
     const actual = Array.isArray(returned) ? `an array of ${returned.length}` : 'a value that is not an array';
     const problem = `handleBatch must return nothing or one result for each of its ${jobs.length} jobs, but it returned ${actual}`;
-    throw fatal(new DiscardJob(`${problem}. The job's work may have been done, so it is not retried automatically`));
+    throw DiscardJob.fault(`${problem}. The job's work may have been done, so it is not retried automatically`);
   }
   const entries = Array.from<unknown>(returned);
   const areSettled = entries.every((entry) => isSettled(entry) || isError(entry));

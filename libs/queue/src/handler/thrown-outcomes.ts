@@ -1,6 +1,7 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { retryAfterMs, type ResponseWithHeaders } from '../backoff/retry-after.js';
+import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome, type RateLimitScope } from './handler-outcome.js';
 
 /** Throw this from a handler if another attempt would not help. The job becomes dead immediately, with the error code `discarded`. */
@@ -11,6 +12,11 @@ export class DiscardJob extends Error {
   /** @param reason becomes the message of the job's error */
   constructor(reason: string, options?: { cause?: unknown }) {
     super(reason, options);
+  }
+
+  /** @internal For orchd's own discards, which must not count as deliberate. */
+  static fault(reason: string): Error {
+    return fatal(new DiscardJob(reason));
   }
 }
 

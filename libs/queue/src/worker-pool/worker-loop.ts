@@ -1,6 +1,5 @@
 import { inCleanContext, leasesExpire, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
 import { storageRetryMs } from '../backoff/storage-retry.js';
-import { fatal } from '../handler/context-errors.js';
 import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
@@ -401,7 +400,7 @@ function contextCalls(settler: Settler, { deliveryEvents, log }: PoolSettings, d
  */
 async function runAtMostOnce(delivery: Delivery, storage: StorageAdapter, run: () => unknown): Promise<unknown> {
   const { job } = delivery;
-  if (job.attempts + job.requeues > 0) throw fatal(new DiscardJob(notRepeated(job)));
+  if (job.attempts + job.requeues > 0) throw DiscardJob.fault(notRepeated(job));
   // The WAL delivers a claim before syncing it, so a power failure could erase the evidence of this start. A read waits for the sync (R14).
   const stored = await storage.get(job.id).catch(() => null);
   if (!delivery.isActive) return TERMINATED;

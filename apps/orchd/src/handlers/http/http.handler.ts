@@ -28,7 +28,7 @@ export class HttpHandler implements Handler<unknown> {
 
   async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {
     const payload = readHttpPayload(job.payload);
-    if ('problem' in payload) throw new DiscardJob(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
+    if ('problem' in payload) throw DiscardJob.fault(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
     const response = await this.#send(payload, ctx);
     const { status, body } = response;
     if (status >= 200 && status < 300) return { status, body };
@@ -47,7 +47,7 @@ export class HttpHandler implements Handler<unknown> {
     try {
       return await sendRequest({ ...payload, body: text }, this.allowed, signal);
     } catch (error) {
-      if (error instanceof OutboundRefusal) throw new DiscardJob(error.message);
+      if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message);
       throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms`) : error;
     } finally {
       stopBeating();
