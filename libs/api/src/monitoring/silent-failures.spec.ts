@@ -90,7 +90,7 @@ it.each([null, 'x', [null], [{ id: 7, type: 'sync', quietMs: 1e9 }]].map((runs) 
     await add(1, 'hang');
     await pass(2);
     const text = JSON.stringify({ status: { id: 'bad', queues: {}, quietRuns }, missingAfterMs: MINUTE_MS });
-    await queue.storage.changeRecord({ kind: 'process', name: 'bad', text });
+    await queue['storage'].changeRecord({ kind: 'process', name: 'bad', text });
     expect(await queue.fleet.processes()).toHaveLength(2);
     expect(await titles()).toEqual(['A run of sync is overdue']);
   },
