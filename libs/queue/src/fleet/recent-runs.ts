@@ -30,17 +30,22 @@ interface Minute {
 
 /** The types with the most failures come first. */
 export function recentRuns(parts: readonly FigurePart[], now: number): RecentRuns[] {
-  const kinds = new Map<string, { queue: string; type: string; minutes: Map<number, Minute> }>();
+  // The maps are nested, because building a key for every row is slow in a large fleet.
+  const queues = new Map<string, Map<string, Map<number, Minute>>>();
   for (const { minute, rows } of parts.toSorted((a, b) => b.minute - a.minute)) {
     for (const { queue, type, done, failed, failedJob, runs: buckets } of rows) {
       const runs = Object.values(buckets).reduce((sum, count) => sum + count, 0);
       if (runs === 0) continue;
-      const kind = kinds.get(`${queue} ${type}`) ?? { queue, type, minutes: new Map<number, Minute>() };
-      kinds.set(`${queue} ${type}`, kind);
-      kind.minutes.set(minute, add(kind.minutes.get(minute), { runs, done, failed, failedJob }));
+      let types = queues.get(queue);
+      if (!types) queues.set(queue, (types = new Map<string, Map<number, Minute>>()));
+      let minutes = types.get(type);
+      if (!minutes) types.set(type, (minutes = new Map<number, Minute>()));
+      minutes.set(minute, add(minutes.get(minute), { runs, done, failed, failedJob }));
     }
   }
-  return Array.from(kinds.values(), ({ minutes, ...kind }) => ({ ...kind, ...judge(minutes, now) })).sort((a, b) => b.failed - a.failed);
+  return [...queues]
+    .flatMap(([queue, types]) => Array.from(types, ([type, minutes]) => ({ queue, type, ...judge(minutes, now) })))
+    .sort((a, b) => b.failed - a.failed);
 }
 
 /** @param minutes the newest is first */
