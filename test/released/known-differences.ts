@@ -48,4 +48,16 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     },
     covers: ({ path, before }) => path[1]?.startsWith('orchd_expected_deaths') === true && before === undefined,
   },
+  {
+    until: '0.7.0',
+    reason: 'Only a deliberate discard is an expected death, so a failed step no longer silences OrchdJobsDie.',
+    example: {
+      body: [{ id: 'ship', kind: 'step', mode: 'broken' }],
+      hasAttempts: true,
+      hasHealthyJobs: true,
+      isScraped: true,
+      actions: actions('enqueue'),
+    },
+    covers: ({ path, after }) => path[1]?.startsWith('orchd_expected_deaths') === true && after === undefined,
+  },
 ];
