@@ -164,6 +164,7 @@ it.each([
   const [job] = await claim({ queue: null, types: null, limit: null, key: null, worker: null });
   await work('nack', { ...leaseOf(job!), message, dead: true, retry_in_ms: null });
   expect((await queue.get('a'))!.error!.message).toMatch(expected);
+  expect(await queue.fleet.endings()).toMatchObject({ died: 1, discarded: 1 });
 });
 
 it('a heartbeat succeeds while the storage is too slow to read the job', async () => {

@@ -42,6 +42,22 @@ it.each<[string, object, Partial<typeof NONE>, string?]>([
   }
 });
 
+it('does not count the death of an interrupted atMostOnce job as deliberate', async () => {
+  const queue = await createQueue({ storage: 'memory', log, handlers: { other: succeed }, remoteHandlers: [{ type: 'order' }] });
+  try {
+    const { storage } = queue.internals;
+    const dead = new Promise((resolve) => queue.on('dead', resolve));
+    await queue.enqueue({ type: 'order' });
+    const [job] = await storage.claim({ queue: 'default', limit: 1, owner: 'lost', leaseMs: 60_000, waitMs: 0 });
+    await storage.requeue(job!, 'hung');
+    queue.registry.register('order', succeed, { atMostOnce: true });
+    expect(await dead).toMatchObject({ error: { code: 'discarded' } });
+    expect(await queue.fleet.endings()).toEqual({ ...NONE, died: 1 });
+  } finally {
+    await queue.close();
+  }
+});
+
 it('keeps the hour across clean restarts of the WAL, and counts nothing twice', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'orchd-endings-'));
   const clock = new ManualClock(Date.now());

@@ -102,6 +102,15 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(await fixture.enqueue('snooze'))).toMatchObject({ attempts: 0, releases: 1 });
     });
 
+    it('a deliberate discard has it counted as such', async () => {
+      const flag = `{ [Symbol.for('orchd.verdict')]: { verb: 'discard', isDeliberate: true } }`;
+      fixture.handler('bounce', `export const handle = () => { throw Object.assign(new Error('bounced'), ${flag}) }`);
+      const dead = new Promise((resolve) => fixture.registry.events.on('dead', resolve));
+      await fixture.enqueue('bounce');
+      await dead;
+      expect(await fixture.queue.fleet.endings()).toMatchObject({ discarded: 1 });
+    });
+
     it.each(['1n', '() => 1', `Symbol('s')`, '(() => { const o = {}; o.o = o; return o })()'])(
       'or returns a value that is not JSON-serializable (%s) still succeeds',
       async (value) => {
