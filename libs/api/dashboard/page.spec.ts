@@ -7,7 +7,7 @@ import { groupJobs } from './views/job-actions.js';
 import { parsePayload } from './views/job-repair.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, type FetchPage } from './data/job-search.js';
-import { allClear, endingsLine, findProblems, type Facts } from '@orchd/api/problems';
+import { allClear, endingsLine, findProblems, unlistedDeaths, type Facts } from '@orchd/api/problems';
 import { parseOverride, settingText } from './views/queue-settings.js';
 import { fromNow, duration } from './components/format.js';
 
@@ -179,6 +179,11 @@ it('does not offer to pause a queue for one dead job, and does not urge it once 
   expect(single).toMatchObject({ title: '1 job of type mail.send died in the last hour', group: { type: 'mail.send' } });
   expect(single).not.toHaveProperty('queue');
   expect([NOW, NOW - 5 * MIN].map((at) => findProblems(facts({ errors: [group({ last_at: at })] }))[0]!.isUrgent)).toEqual([true, false]);
+});
+
+it('counts the unexpected deaths that the problems leave out', () => {
+  const errors = [...[1, 9, 8, 2, 7].map((died) => group({ last_hour: died })), group({ last_hour: 4, verdict: 'expected' })];
+  expect(unlistedDeaths(facts({ errors }))).toBe(3);
 });
 
 it('uses the past tense once jobs have stopped dying, and reports for how long they died', () => {

@@ -1,6 +1,16 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
 import type { GroupListDto, QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
-import { allClear, crashes, endingsLine, silentProblems, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
+import {
+  allClear,
+  crashes,
+  endingsLine,
+  silentProblems,
+  findProblems,
+  mostParked,
+  unlistedDeaths,
+  type Facts,
+  type Problem,
+} from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -52,9 +62,16 @@ function retryTable({ retrying = [], errors }: ErrorsDto): string {
 }
 
 function errorTable({ errors }: ErrorsDto): string {
-  const rows = errors.map(({ jobs, last_hour: lastHour, earliest_at: first, last_at: last, queue, type, error }) => {
+  const rows = errors.map(({ jobs, last_hour: lastHour, earliest_at: first, last_at: last, queue, type, error, verdict }) => {
     const ages = [first, last].map((at) => (at === undefined ? '' : age(Date.now() - at)));
-    return [jobs, lastHour, ...ages, plain(queue), plain(type), firstLine(error, ERROR_WIDTH)];
+    return [
+      jobs,
+      lastHour,
+      ...ages,
+      plain(queue),
+      plain(type),
+      firstLine(error, ERROR_WIDTH) + (verdict === 'expected' ? ' (expected)' : ''),
+    ];
   });
   return table(['JOBS', 'LAST HOUR', 'FIRST', 'LAST', 'QUEUE', 'TYPE', 'ERROR'], rows);
 }
@@ -86,7 +103,9 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
       const lists = { settings: settings?.queues ?? null, overdue: overdue?.schedules ?? [], active: active?.jobs ?? [] };
       const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, activity, groups, ...lists };
       const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
-      const headlines = diagnosis(problems.length > 0 ? problems : [allClear(facts)], facts);
+      const unlisted = unlistedDeaths(facts);
+      const others = unlisted > 0 ? [{ title: `${unlisted} more died of other errors`, text: 'Run orchd errors to list them.' }] : [];
+      const headlines = diagnosis(problems.length > 0 ? [...problems, ...others] : [allClear(facts)], facts);
       answer(
         { stats, queues: all.queues, activity, processes, problems, endings: errors?.endings },
         () => `${isLive ? CLEAR_SCREEN : ''}${headlines}${screen(stats, all, activity, processes)}`,

@@ -1,5 +1,5 @@
 import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
-import type { UnservedJobsDto } from '../monitoring/stats.dto.js';
+import type { ErrorGroupDto, UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { maskText } from '../display/index.js';
 import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
@@ -21,9 +21,21 @@ const MAX_PACED_GROUPS = 4;
 /** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
 const INCIDENT_DEATHS = 5;
 
+function unexpectedErrors({ errors }: Pick<Facts, 'errors'>): ErrorGroupDto[] {
+  const fresh = (errors?.errors ?? []).filter(({ last_hour, verdict }) => last_hour > 0 && verdict !== 'expected');
+  return fresh.sort((a, b) => b.last_hour - a.last_hour);
+}
+
+/** Counts the unexpected deaths of the last hour whose errors `findProblems` has no room for. */
+export function unlistedDeaths(facts: Pick<Facts, 'errors'>): number {
+  return unexpectedErrors(facts)
+    .slice(MAX_ERRORS)
+    .reduce((sum, { last_hour }) => sum + last_hour, 0);
+}
+
 /** Lists the current problems, worst first. Jobs that died more than an hour ago are ignored. */
 export function findProblems(facts: Facts): Problem[] {
-  const { now, stats, queues, errors, overdue, settings } = facts;
+  const { now, stats, queues, overdue, settings } = facts;
   const { workers = { configured: 0, healthy: 0 }, storage, unserved = [], counts_age_ms: ageMs = 0 } = stats ?? {};
   const found: Problem[] = [];
   if (storage?.writable === false)
@@ -42,11 +54,8 @@ export function findProblems(facts: Facts): Problem[] {
   const failing = failingTypes(facts, MAX_ERRORS);
   // Causes come before their effects. For example, crashes leave processes missing and jobs unclaimed.
   found.push(...[crashes(facts), unclaimed, ...failing, missingProcesses(facts), slowStorage(facts)].filter((problem) => problem !== null));
-  const fresh = (errors?.errors ?? [])
-    .filter(({ last_hour, verdict }) => last_hour > 0 && verdict !== 'expected')
-    .toSorted((a, b) => b.last_hour - a.last_hour);
   // The remaining errors appear under "Why jobs died".
-  const worst = fresh.slice(0, MAX_ERRORS);
+  const worst = unexpectedErrors(facts).slice(0, MAX_ERRORS);
   const incidents = worst.filter(({ last_hour, verdict }) => last_hour >= INCIDENT_DEATHS && verdict !== 'rare');
   found.push(...incidents.map((group) => dying(group, queues, now)));
   found.push(...silentProblems(facts, MAX_ERRORS));

@@ -15,7 +15,7 @@ export interface DroppedJobs {
 /** The largest losses come first. */
 export function droppedJobs(parts: readonly FigurePart[], now: number): DroppedJobs[] {
   // A large fleet has 100,000 rows in an hour, and usually no losses.
-  const affected = new Set(parts.flatMap(({ rows }) => rows.filter((row) => row.removed || row.expired)).map(({ type }) => type));
+  const affected = new Set(parts.flatMap(({ rows }) => rows.filter((row) => row.removed ?? row.expired)).map(({ type }) => type));
   const kinds = new Map<string, { minute: number; row: FigureRow }[]>();
   for (const { minute, rows } of parts.toSorted((a, b) => a.minute - b.minute)) {
     if (minute <= now / MINUTE_MS - MINUTES) continue;
