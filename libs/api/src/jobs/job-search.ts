@@ -22,15 +22,16 @@ export async function findJobs(
   queue: QueueService,
   reasons: WaitReasons,
   query: ListJobsQueryDto,
-  mask: (job: Job) => Job,
+  mask: (payload: unknown) => unknown,
 ): Promise<JobPageDto> {
   const filter = toJobFilter(query);
   const { meta, group, uniqueKey, createdFrom, createdBefore, text, waitsFor, parent, error, exceptErrors } = filter;
   const storageScans = (meta ?? group ?? uniqueKey ?? createdFrom ?? createdBefore) !== undefined;
-  const processScans = (text ?? filter.retrying ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined;
+  const processScans = (text ?? query.payload ?? filter.retrying ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined;
   const patienceMs = processScans ? PATIENCE_MS.inProcess : storageScans ? PATIENCE_MS.inStorage : undefined;
   const { jobs, nextCursor, exact, scannedTo } = await queue.search({
     ...filter,
+    ...(query.payload !== undefined && { payload: query.payload, maskPayload: mask }),
     state: query.state,
     states: query.states?.split(',') as JobState[] | undefined,
     offset: query.offset,
@@ -89,10 +90,10 @@ function toInstant(text: string | undefined): number | string | undefined {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : text?.replace(/(?<=\d\d:\d\d(?::[\d.]+)?) (?=\d\d:?\d\d$)/, '+');
 }
 
-async function withExcerpts(queue: QueueService, jobs: readonly Job[], mask: (job: Job) => Job): Promise<ListedJobDto[]> {
+async function withExcerpts(queue: QueueService, jobs: readonly Job[], mask: (payload: unknown) => unknown): Promise<ListedJobDto[]> {
   const toRow = async (listed: Job): Promise<ListedJobDto> => {
     const job = await queue.get(listed.id);
-    const excerpt = job?.payload == null ? undefined : stepSummary({ kind: 'step', value: mask(job).payload }, EXCERPT_LENGTH);
+    const excerpt = job?.payload == null ? undefined : stepSummary({ kind: 'step', value: mask(job.payload) }, EXCERPT_LENGTH);
     return { ...toListedJobDto(listed), ...(excerpt !== undefined && { excerpt }) };
   };
   const rows: ListedJobDto[] = [];

@@ -106,6 +106,13 @@ export class JobFilterQueryDto extends QueueAndTypeQueryDto {
 
 /** The query parameters of `GET /jobs`. */
 export class ListJobsQueryDto extends JobFilterQueryDto {
+  /**
+   * Selects only jobs whose payload has, at any depth, a string that contains this text (ignoring case), a number that equals it, or a whole
+   * field such as `order:4711`. Values that are masked for the caller never match.
+   */
+  @Length(1, MAX_TEXT_LENGTH)
+  readonly payload?: string;
+
   /** The page size. Default: 100. */
   @IsInteger(1, LIMITS.list)
   readonly limit?: number;
@@ -139,7 +146,8 @@ export class ListJobsQueryDto extends JobFilterQueryDto {
 
   /**
    * How long to search for matches, in ms. When the time is up, the page may be short or empty, and `next_cursor` continues the search.
-   * Default: 250 with `text`, `retrying`, `waits_for` or `parent`, 2,000 with `meta`, `group`, `unique_key` or a time range, otherwise no limit.
+   * Default: 250 with `text`, `payload`, `retrying`, `waits_for` or `parent`, 2,000 with `meta`, `group`, `unique_key` or a time range,
+   * otherwise no limit.
    */
   @IsInteger(0, MAX_WAIT_MS)
   readonly patience_ms?: number;

@@ -1,0 +1,60 @@
+import { InvalidArgumentError, type JobRecord } from '@orchd/storage/core';
+import { parseStored } from '../job/job.js';
+import type { JobTest } from './job-filter.js';
+
+const MAX_TEXT_LENGTH = 500;
+/** What the API puts in place of a masked value. Otherwise, a search for "Ted" would find every job that has one. */
+const MASKED = '[redacted]';
+
+/** How many bytes of payloads and results a search aims to read at once, and tests before it yields to the event loop. */
+export const STEP_BYTES = 2 ** 20;
+export const FIRST_PAGE_SIZE = 4;
+const MAX_PAGE_SIZE = 128;
+
+/** Returns the test for `JobSearch.payload`. The text is personal data, so errors must not quote it. */
+export function payloadTest(text: string, mask = (payload: unknown) => payload): JobTest {
+  if (typeof text !== 'string' || text.trim() === '' || text.length > MAX_TEXT_LENGTH) {
+    throw new InvalidArgumentError('payload', `must be a non-blank string of at most ${MAX_TEXT_LENGTH} characters`);
+  }
+  const wanted = fold(text);
+  const number = Number(text);
+  // Both a name and a value can contain colons.
+  const fields = new Map([...wanted.matchAll(/:/g)].map(({ index }) => [wanted.slice(0, index), wanted.slice(index + 1)]));
+  const matches = (name: string | null, value: unknown): boolean => {
+    if (value === MASKED) return false;
+    if (typeof value === 'string' ? fold(value).includes(wanted) : value === number) return true;
+    const whole = name === null || fields.size === 0 ? undefined : fields.get(fold(name));
+    if (whole === undefined) return false;
+    return typeof value === 'number' ? whole.trim() !== '' && value === Number(whole) : fold(String(value)) === whole;
+  };
+  // A shortcut that tested the raw JSON first would reveal masked values through timing.
+  return (job) => someValue(mask(parseStored(job.payload)), matches);
+}
+
+/** Sizes a page by the previous one. Sizes are powers of two, so that cursors do not reveal the exact length of masked values. */
+export function nextPageSize(size: number, previous: readonly JobRecord[]): number {
+  if (previous.length === 0) return size;
+  const average = previous.reduce((sum, job) => sum + approximateBytes(job), 0) / previous.length;
+  const fitting = Math.min(STEP_BYTES / average, 2 * size, MAX_PAGE_SIZE);
+  return 2 ** Math.floor(Math.log2(Math.max(fitting, 1)));
+}
+
+export function approximateBytes({ payload, result }: JobRecord): number {
+  return payload.length + (result?.length ?? 0);
+}
+
+function fold(text: string): string {
+  return text.normalize().toUpperCase();
+}
+
+/** Tests the primitive values, without recursion because a payload can be deeper than the call stack. Items have their array's name. */
+function someValue(payload: unknown, test: (name: string | null, value: unknown) => boolean): boolean {
+  const pending: [name: string | null, value: unknown][] = [[null, payload]];
+  while (pending.length > 0) {
+    const [name, value] = pending.pop()!;
+    if (Array.isArray(value)) for (const item of value) pending.push([name, item]);
+    else if (typeof value === 'object' && value !== null) for (const entry of Object.entries(value)) pending.push(entry);
+    else if (test(name, value)) return true;
+  }
+  return false;
+}
