@@ -69,7 +69,7 @@ describe('the package, installed from its tarball', () => {
     const pages = linksOf('llms.txt');
     expect(pages).toContain('docs/guides/unique-jobs.md');
     expect(files).toEqual(expect.arrayContaining(pages));
-    const onlyInRepository = /^(examples(?!\/switching\/src\/)|test|libs\/\w+\/src)\/|^docker-compose\.yml$/;
+    const onlyInRepository = /^(examples(?!\/(chat|switching)\/src\/)|test|libs\/\w+\/src)\/|^docker-compose\.yml$/;
     expect(pages.flatMap(linksOf).filter((file) => !files.includes(file) && !onlyInRepository.test(file))).toEqual([]);
   });
 
