@@ -33,7 +33,7 @@ const MANUAL = pagesIn('docs').filter((page) => !/^docs\/(adr|bench)\//.test(pag
 
 /** Declarations that the code in the table cells relies on. */
 const GIVEN = `
-import { defineJob, DiscardJob, QueueModule, RateLimited, SnoozeJob } from 'orchd/queue';
+import { defineJob, DiscardJob, QueueModule, RateLimited, SnoozeJob, WorkerPoolModule } from 'orchd/queue';
 import type { WorkflowContext, Job } from 'orchd/queue';
 import { StorageModule, type Transaction } from 'orchd/storage';
 declare const queue: import('orchd').Queue, job: Job, ctx: WorkflowContext, transaction: Transaction;

@@ -17,6 +17,7 @@ import { Guide } from '../harness/guide.js';
 const HOUR_MS = 3_600_000;
 
 interface PageHelpers {
+  readonly storageDefaults: { outageWaitMs: number };
   readonly queueDefaults: orchd.CreateQueueOptions;
   readonly workerDefaults: orchd.CreateQueueOptions;
   readonly toPriority: (priority?: number) => number;
@@ -33,7 +34,7 @@ interface PageModule {
 const guide = new Guide('getting-started/from-bullmq.md');
 const IMPORTS: Record<string, unknown> = { orchd, 'orchd/queue': orchdNest, '@nestjs/common': nest, 'node:crypto': crypto };
 
-const { queueDefaults, workerDefaults, toPriority, toId, addOnce } = await guide.block<PageHelpers>(1, IMPORTS);
+const { storageDefaults, queueDefaults, workerDefaults, toPriority, toId, addOnce } = await guide.block<PageHelpers>(1, IMPORTS);
 
 const row = <T>(label: string, variables: object) =>
   guide.row<T>(label, { addOnce, sendMail: orchd.defineJob('send', { queue: 'mail' }), id: 'ada', ...variables });
@@ -127,7 +128,7 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
         console: { log: (line: string) => seen.push(line) },
       });
       const imports = [
-        StorageModule.forRoot({ storage: 'redis', redisUrl: redis.server.url }),
+        StorageModule.forRoot({ ...storageDefaults, storage: 'redis', redisUrl: redis.server.url }),
         orchdNest.QueueModule.forRoot(queueDefaults),
         orchdNest.WorkerPoolModule.forRoot(workerDefaults),
         MailModule,

@@ -50,7 +50,7 @@ export class Guide {
   async row<T>(label: string, variables: object): Promise<T> {
     const found = Array.from(this.text.matchAll(/^\|([^|\n]+)\| `([^`]+)`/gm)).find(([, first]) => first!.includes(label));
     if (found === undefined) throw new Error(`${this.name} has no row for ${label}`);
-    return run(found[2]!, variables);
+    return run(`(${found[2]!})`, variables);
   }
 }
 
