@@ -5,11 +5,12 @@ import * as sides from './management/sides.mjs';
 
 const BATCH = 1000;
 const ENQUEUE_EVERY_MS = 5;
+const MEMORY_SAMPLES = 20;
 
-async function fill(side, jobs, delayMs) {
+async function fill(side, jobs, delayMs, note) {
   for (let first = 0; first < jobs; first += BATCH) {
     const orders = Array.from({ length: BATCH }, (_, i) => String(first + i));
-    await side.add(orders, delayMs);
+    await side.add(orders, delayMs, note);
   }
 }
 
@@ -49,7 +50,32 @@ async function search(side, jobs) {
   return { ms: performance.now() - startMs };
 }
 
+function liveBytes() {
+  globalThis.gc();
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}
+
+/** Memory is sampled during a second search, because the forced garbage collections would distort the time. */
+async function payload(side, jobs) {
+  await fill(side, jobs, undefined, 'x'.repeat(275));
+  const startMs = performance.now();
+  assert.equal(await side.findByPayload('4711'), 1);
+  const ms = performance.now() - startMs;
+  const before = liveBytes();
+  let peak = before;
+  let timer;
+  const sample = () => {
+    peak = Math.max(peak, liveBytes());
+    timer = setTimeout(sample, ms / MEMORY_SAMPLES);
+  };
+  sample();
+  await side.findByPayload('4711');
+  clearTimeout(timer);
+  return { ms, addedBytes: peak - before };
+}
+
 const [measurement, args] = process.argv.slice(2);
 const { side, settings, jobs } = JSON.parse(args);
-console.log(JSON.stringify(await { bulk, search }[measurement](await sides[side](settings), jobs)));
+console.log(JSON.stringify(await { bulk, search, payload }[measurement](await sides[side](settings), jobs)));
 process.exit(0); // The connections are still open.

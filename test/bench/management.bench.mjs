@@ -1,4 +1,4 @@
-// npm run bench -- management [--quick] [--only bulk,search]: measures bulk actions and a search by meta on every storage and on BullMQ. Each
+// npm run bench -- management [--quick] [--only bulk,search,payload]: measures bulk actions and searches on every storage and on BullMQ. Each
 // figure comes from one run, in its own process.
 import { startStorages, STORAGES } from './lib/storages.mjs';
 import { workFolder } from './lib/folders.mjs';
@@ -8,7 +8,7 @@ import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
 
 const ACTIONS = ['run', 'cancel', 'retry', 'delete'];
-const PARTS = { bulk, search };
+const PARTS = { bulk, search, payload };
 
 const { quick, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
@@ -22,7 +22,7 @@ async function onEachSide(measurement, jobs) {
     process.stderr.write(`${measurement}: ${name}\n`);
     const settings = await storages.empty(name === 'BullMQ' ? 'Redis' : name);
     const side = name === 'BullMQ' ? 'bullmq' : 'orchd';
-    runs.push([name, await runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs })])]);
+    runs.push([name, await runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs })], ['--expose-gc'])]);
   }
   return runs;
 }
@@ -51,6 +51,21 @@ async function search() {
     about: `One of ${shown(jobs, 0)} waiting jobs matches, and all of them are examined. BullMQ has no search, so the client reads pages of \`getJobs\`.`,
     columns: ['', 'ms'],
     rows: runs.map(([name, { ms }]) => [name, shown(ms, 0)]),
+    runs,
+  };
+}
+
+async function payload() {
+  const sizes = quick ? [5000] : [10_000, 100_000];
+  const runs = [];
+  for (const jobs of sizes) runs.push(...(await onEachSide('payload', jobs)).map(([name, run]) => [name, { jobs, ...run }]));
+  return {
+    title: 'A search by payload',
+    about:
+      'One waiting job matches, and all of them are examined. Each payload has 300 bytes. Memory is the peak growth of the heap and buffers ' +
+      'of the searching process, after garbage collection. On BullMQ, the client reads pages of `getJobs` and compares one field.',
+    columns: ['', 'jobs', 'ms', 'memory, MB'],
+    rows: runs.map(([name, { jobs, ms, addedBytes }]) => [name, shown(jobs, 0), shown(ms, 0), shown(addedBytes / 1e6, 1)]),
     runs,
   };
 }

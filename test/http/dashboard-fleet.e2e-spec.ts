@@ -224,7 +224,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     for (const [view, text] of Object.entries(views)) {
       await page.goto(`${service.url}/dashboard#/${view}`);
       await page.locator('main', { hasText: text }).waitFor();
-      const controls = await page.locator('main button, main [type=checkbox]').allInnerTexts();
+      const controls = await page.locator('main button, main [type=checkbox]:not([name=in_payloads])').allInnerTexts();
       expect(controls).toEqual(view.startsWith('jobs') ? ['More filters…', 'Copy as curl'] : []);
     }
   });

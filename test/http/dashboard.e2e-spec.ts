@@ -41,6 +41,46 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('searches payloads on request, and acts only on the ticked matches', async () => {
+    const service = await orchd.start({ flags: ['--remote-types', 'mail'] });
+    const jobs = Array.from({ length: 120 }, (_, i) => ({ type: 'mail', payload: { shop: i % 2 ? 'Oslo' : 'Lima' } }));
+    await service.post('/jobs/batch', { jobs });
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?state=ready`);
+    await page.fill('[name=text]', 'shop:oslo');
+    await page.keyboard.press('Enter');
+    await page.locator('.empty >> text=In payloads').waitFor();
+    await page.getByLabel('In payloads').check();
+    await page.locator('text=50 jobs on this page').waitFor();
+    await page.reload();
+    await page.locator('text=50 jobs on this page').waitFor();
+    expect(await page.inputValue('[name=text]')).toBe('shop:oslo');
+    await page.getByLabel('Select all on this page').check();
+    await page.locator('text=50 selected').waitFor();
+    expect(await page.textContent('.picked')).not.toContain('matching');
+    await page.click('text=Cancel…');
+    await page.click('dialog button >> text=Cancel 50');
+    await page.locator('text=10 jobs on this page').waitFor();
+    await page.locator('text=Cancelled 50 jobs').waitFor();
+    expect(await figures(service)).toMatchObject({ ready: 70 });
+    await page.getByLabel('In payloads').uncheck();
+    await page.locator('.empty >> text=In payloads').waitFor();
+    expect(complaints).toEqual([]);
+  });
+
+  it('shows why a search of payloads was rejected, and the progress of a long one until it is stopped', async () => {
+    const service = await orchd.start();
+    const { page } = await open(`${service.url}/dashboard#/jobs?payload=${'x'.repeat(501)}`);
+    await page.locator('.empty >> text=payload:').waitFor();
+    expect(await page.textContent('.empty h2')).toBe('The search was rejected');
+    await page.route(/jobs[?].*payload=endless/, (route) => route.fulfill({ json: { jobs: [], next_cursor: 'a', scanned_to: 1 } }));
+    await page.fill('[name=text]', 'endless');
+    await page.keyboard.press('Enter');
+    await page.locator('text=Checked the jobs added since').waitFor();
+    await page.click('text=Stop and show all jobs');
+    await page.locator('text=No jobs yet').waitFor();
+    expect(await page.getByLabel('In payloads').isChecked()).toBe(false);
+  });
+
   it('cancels a dead job', async () => {
     const service = await orchd.start();
     const jobs = new JobClient(service);

@@ -51,6 +51,18 @@ it('imports a file up to its bad row, continues after the fix, and then finds, c
   expect((await service.call<JobPageDto>('GET', '/jobs')).body.jobs).toEqual([]);
 });
 
+it('lists jobs by --payload, and rejects a blank text and a bulk action', async () => {
+  const service = await orchd.start({ flags: ['--remote-types', 'ship'] });
+  const run = commandLine(service);
+  await service.post('/jobs/batch', { jobs: [4711, 14711].map((order, i) => ({ id: `job-${i}`, type: 'ship', payload: { order } })) });
+  expect((await run('jobs', 'list', '--payload', 'order:4711')).stdout).toMatch(/^ID .*\njob-0 .*\n$/);
+  expect(await run('jobs', 'list', '--payload', ' ')).toMatchObject({ stdout: '', stderr: expect.stringContaining('payload: ') });
+  expect(await run('jobs', 'cancel', '--all', '--payload', '4711')).toMatchObject({
+    code: 78,
+    stderr: expect.stringContaining('--payload'),
+  });
+});
+
 it('waits for a job that is removed when it is done, and keeps only --keep-dead dead jobs', async () => {
   const service = await orchd.start({ flags: ['--keep-dead', '2'] });
   const waited = await commandLine(service)('enqueue', 'simulated', '{"work_ms":0}', '--remove-on-done', '--wait', '--json');

@@ -110,10 +110,10 @@ function performOnMany(queue: string | undefined, act: (paused: string | undefin
   });
 }
 
-async function search(text: string, queue: string): Promise<void> {
-  const address: Address = { ...readAddress(location.hash), queue };
-  const asText = listWith(address, { text });
-  const asMeta = text === address.text ? null : await linkToMeta(address, text);
+async function search(text: string, queue: string, inPayloads: boolean): Promise<void> {
+  const address: Address = { ...readAddress(location.hash), queue, payload: undefined };
+  const asText = listWith(address, inPayloads ? { text: undefined, payload: text } : { text });
+  const asMeta = inPayloads || text === address.text ? null : await linkToMeta(address, text);
   fallback = asMeta === null ? null : { from: asMeta, to: asText };
   // The entry appears as a filter of its own.
   if (asMeta !== null) searchField()!.value = '';
@@ -137,7 +137,7 @@ function setSelection(next: Selection): void {
 }
 
 const LIST_ACTIONS: ListActions = {
-  search: (text, queue) => void search(text, queue),
+  search: (text, queue, inPayloads) => void search(text, queue, inPayloads),
   select(ids, isSelected) {
     const chosen = new Set(selection.isAll ? (rows?.jobs.map(({ id }) => id) ?? []) : selection.ids);
     for (const id of ids)

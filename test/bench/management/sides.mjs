@@ -14,10 +14,11 @@ export async function orchd(settings) {
     return { action, run, count: () => report.count };
   };
   return {
-    add: (orders, delayMs) =>
-      queue.enqueueMany(orders.map((order) => ({ type: 'mail', queue: 'mail', payload: { order }, meta: { order }, delayMs }))),
+    add: (orders, delayMs, note) =>
+      queue.enqueueMany(orders.map((order) => ({ type: 'mail', queue: 'mail', payload: { order, note }, meta: { order }, delayMs }))),
     addOther: () => queue.enqueue({ type: 'other' }),
     find: async (order) => (await queue.search({ meta: { order } })).jobs.length,
+    findByPayload: async (order) => (await queue.search({ payload: `order:${order}` })).jobs.length,
     actions: () => [step('run', 'delayed'), step('cancel', 'ready'), step('retry', 'cancelled'), step('delete', 'ready')],
   };
 }
@@ -46,9 +47,10 @@ export async function bullmq({ redisUrl }) {
 
   const waiting = () => queue.getWaitingCount();
   return {
-    add: (orders, delay) => queue.addBulk(orders.map((order) => ({ name: 'mail', data: { order }, opts: { delay } }))),
+    add: (orders, delay, note) => queue.addBulk(orders.map((order) => ({ name: 'mail', data: { order, note }, opts: { delay } }))),
     addOther: () => other.add('other', {}),
     find,
+    findByPayload: find,
     actions: (jobs) => [
       { action: 'run', run: () => queue.promoteJobs(), count: waiting },
       { action: 'retry', prepare: () => failAll(jobs), run: () => queue.retryJobs(), count: waiting },

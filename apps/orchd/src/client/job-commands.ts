@@ -23,8 +23,9 @@ const LONG_POLL_MS = 30_000;
 /** An older service has no such route, and a storage without steps rejects the request. */
 const UNSUPPORTED = [404, 400];
 
-const LIST_FLAGS: RequestFlags<JobFilter & { waits_for: string }> = {
+const LIST_FLAGS: RequestFlags<JobFilter & { payload: string; waits_for: string }> = {
   ...FILTER_FLAGS,
+  payload: ['--payload <text>', 'only jobs with this text or number in their payload, such as 4711 or order:4711', word],
   waits_for: ['--waits-for <reason>', 'only delayed jobs that wait for their time, group, children or signal', word],
   limit: ['--limit <n>', `at most this many jobs (default: ${DEFAULT_LIMIT})`, positiveNumber],
 };

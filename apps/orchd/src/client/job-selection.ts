@@ -43,6 +43,8 @@ export async function listJobs(service: ServiceClient, query: Query, limit: numb
       const page: JobPageDto = await service.get<JobPageDto>('/jobs', { ...query, ...paging });
       for (const job of [...(page.exact ?? []), ...page.jobs]) if (!seen.has(job.id)) seen.set(job.id, job);
       if (page.scanned_to !== undefined) bar.update(null, `found ${seen.size}, now searching ${new Date(page.scanned_to).toISOString()}`);
+      // A scan by finish time reports no position.
+      else if (page.next_cursor !== null && page.jobs.length < paging.limit) bar.update(null, `found ${seen.size}, still searching`);
       cursor = page.next_cursor;
     }
     return [...seen.values()].slice(0, limit);

@@ -8,6 +8,8 @@ export interface Address {
   readonly type?: string;
   /** Text to search for in the error, type or ID, or a key of a job. */
   readonly text?: string;
+  /** Text to search for in payloads. Bulk actions reject it. */
+  readonly payload?: string;
   /** Entries such as `order:4711`. */
   readonly meta?: readonly string[];
   readonly group?: string;
@@ -39,7 +41,18 @@ export function rangeOf({ range }: Address): (typeof RANGES)[number] {
   return RANGES.find((known) => known === range) ?? 'hour';
 }
 
-const SCANNED = ['text', 'meta', 'group', 'unique_key', 'dedupe_key', 'parent', 'retrying', 'created_from', 'created_before'] as const;
+const SCANNED = [
+  'text',
+  'payload',
+  'meta',
+  'group',
+  'unique_key',
+  'dedupe_key',
+  'parent',
+  'retrying',
+  'created_from',
+  'created_before',
+] as const;
 
 export function readAddress(hash: string): Address {
   const [, name = '', query = ''] = /^#?[/]?([a-z]*)[?]?(.*)$/s.exec(hash) ?? [];

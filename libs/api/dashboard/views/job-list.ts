@@ -57,7 +57,7 @@ export function keepRows(shown: Rows | null, latest: JobPageDto): Rows {
 }
 
 export interface ListActions {
-  readonly search: (text: string, queue: string) => void;
+  readonly search: (text: string, queue: string, inPayloads: boolean) => void;
   readonly select: (ids: readonly string[], isSelected: boolean) => void;
   readonly selectAll: () => void;
   readonly clear: () => void;
@@ -92,8 +92,8 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
 }
 
 function filters({ address, queues }: PageData, { newer }: Rows, { search, showNewer }: ListActions): TemplateResult {
-  const { queue = '', text = '' } = address;
-  const chips = conditionsOf({ ...address, queue: undefined, text: undefined }).map(
+  const { queue = '', text = '', payload = '' } = address;
+  const chips = conditionsOf({ ...address, queue: undefined, text: payload ? text : undefined }).map(
     ({ label, value, without }) =>
       html`<a class="b chip" href=${listWith(address, without)}
         ><small>${label}</small> <bdi>${value}</bdi> ✕${screenReaderText(', remove this filter')}</a
@@ -103,8 +103,8 @@ function filters({ address, queues }: PageData, { newer }: Rows, { search, showN
   const submit = (event: Event) => {
     event.preventDefault();
     const { elements } = (event.currentTarget as HTMLElement).closest('form')!;
-    const valueOf = (name: string) => (elements.namedItem(name) as HTMLInputElement | HTMLSelectElement).value.trim();
-    search(valueOf('text'), valueOf('queue'));
+    const field = (name: string) => elements.namedItem(name) as HTMLInputElement;
+    search(field('text').value.trim(), field('queue').value.trim(), field('in_payloads').checked);
   };
   return html`<form class="row filters" role="search" @submit=${submit}>
     <h1 class="sr">Jobs</h1>
@@ -112,12 +112,13 @@ function filters({ address, queues }: PageData, { newer }: Rows, { search, showN
       <input
         type="search"
         name="text"
-        .value=${text}
+        .value=${payload || text}
         placeholder="order:4711, ID, key, type or error text"
-        aria-label="Find jobs by meta, ID, key, type or error text"
+        aria-label="Find jobs by ${payload ? 'payload' : 'meta, ID, key, type or error text'}"
       />
       <kbd aria-hidden="true">/</kbd>
     </div>
+    <label class="row"><input type="checkbox" name="in_payloads" .checked=${payload !== ''} @change=${submit} />In payloads</label>
     <select name="queue" aria-label="Queue" @change=${submit}>
       <option value="">All queues</option>
       ${names.map((name) => html`<option .selected=${name === queue}>${name}</option>`)}
@@ -229,9 +230,9 @@ function empty({ address, stats, found }: PageData): TemplateResult {
   const label = isState(state) && !waits ? `${STATES[state].label.toLowerCase()} ` : '';
   const title = stats?.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
   const none = `There are no ${label}jobs${isWaitReason(waits) ? ` ${WAIT_LABELS[waits].toLowerCase()}` : ''}${isNarrowed(address) ? ' that match the filters' : ''}.`;
-  const scope = text ? ' The search covers meta, IDs, keys, types and errors, but not payloads.' : '';
+  const scope = text ? ' The search covers meta, IDs, keys, types and errors. Tick “In payloads” to search payloads instead.' : '';
   return html`<div class="empty">
-    <h2>${title}</h2>
+    <h2>${found.badFilter ? 'The search was rejected' : title}</h2>
     <p>${found.badFilter ?? none + scope} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
   </div>`;
 }
@@ -272,7 +273,8 @@ function selectionBar(
   const isCounted = !isNarrowed(address) && isState(address.state) && (address.waits ?? 'group') === 'group';
   const total = isCounted && stats ? count(tabCount(stats, address.state, address.waits)) : '';
   const hasMore = found.next_cursor !== null || address.cursor !== undefined;
-  const canTakeAll = !isAll && (isState(address.state) || isNarrowed(address)) && hasMore && ids.size >= rows.jobs.length;
+  const allowsBulk = !address.payload && (isState(address.state) || isNarrowed(address));
+  const canTakeAll = !isAll && allowsBulk && hasMore && ids.size >= rows.jobs.length;
   return html`<div class="picked row">
     <b>${isAll ? `All ${total} matching jobs selected`.replace('  ', ' ') : `${count(ids.size)} selected`}</b>
     ${canTakeAll ? button(`Select all ${total} matching jobs`.replace('  ', ' '), actions.selectAll) : nothing}
