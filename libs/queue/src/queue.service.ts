@@ -578,7 +578,7 @@ export class QueueService {
     query: RetryQuery = {},
   ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
     const known = LIST_FIELDS.filter((field) => field !== 'state');
-    this.#ignored.check('retryMany', query, known);
+    this.#ignored.check('retryMany', query, known, ['payload']);
     return retryPage(this.#bulk, query, this.#log);
   }
 

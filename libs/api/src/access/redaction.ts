@@ -9,6 +9,8 @@ import { isJsonObject } from '../validation/check.js';
 const MASK = '[redacted]';
 /** Brackets and `$` are rejected, because a path in the syntax of another tool would match nothing and leave a secret visible. */
 const PATH = /^(?:\*|[^\s.*[\]$]+)(?:\.(?:\*|[^\s.*[\]$]+))*$/;
+/** A path leads through any number of nested arrays. Deeper values are masked as a whole, so that they cannot overflow the stack. */
+const MAX_DEPTH = 1000;
 
 /** The keys of a path, in lower case. */
 type Path = readonly string[];
@@ -74,17 +76,17 @@ export class Redaction {
   }
 }
 
-function masked(value: unknown, paths: readonly Path[]): unknown {
+function masked(value: unknown, paths: readonly Path[], depth = 0): unknown {
   if (paths.length === 0) return value;
-  if (paths.some((path) => path.length === 0)) return MASK;
+  if (depth > MAX_DEPTH || paths.some((path) => path.length === 0)) return MASK;
   // A string or a number has no keys, but a final `*` is meant to hide it too.
   if (typeof value !== 'object' || value === null) return value != null && paths.some((path) => path.join() === '*') ? MASK : value;
   if (Array.isArray(value)) {
     // A path may leave out the index, so `users.email` means the same as `users.*.email`.
     const withoutIndex = paths.filter(([first]) => !/^(\*|\d+)$/.test(first!));
-    return value.map((item, index) => masked(item, [...withoutIndex, ...below(paths, String(index))]));
+    return value.map((item, index) => masked(item, [...withoutIndex, ...below(paths, String(index))], depth + 1));
   }
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, masked(item, below(paths, key.toLowerCase()))]));
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, masked(item, below(paths, key.toLowerCase()), depth + 1)]));
 }
 
 /** Returns the rest of each path that leads through the key. */

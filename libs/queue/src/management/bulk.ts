@@ -62,7 +62,9 @@ export async function retryPage(
 ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] } & Pick<BulkReport, 'parentMovedOn'>> {
   host.assertAccepting();
   // Other unknown fields only cause a warning, but ignoring the filter of a search would retry unrelated jobs.
-  if ('payload' in query && query.payload !== undefined) throw new InvalidArgumentError('payload', 'cannot select jobs for a bulk action');
+  if ((query as { payload?: unknown } | null)?.payload !== undefined) {
+    throw new InvalidArgumentError('payload', 'cannot select jobs for a bulk action');
+  }
   const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
   const { rules, context } = await planOf(host, 'retry', {}, {});
   const listed = new Set(jobs.map(({ id }) => id));
