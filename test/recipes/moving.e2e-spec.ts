@@ -56,6 +56,12 @@ describe('a method that had @Cron', () => {
     expect(starts).toEqual([11 * HOUR_MS]);
   });
 
+  it('runs once per interval, even if it throws', async () => {
+    const { queue, starts } = await schedule(await guide.row('@Interval', {}));
+    await queue.advance(150_000);
+    expect(starts).toEqual([60_000, 120_000]);
+  });
+
   it('makes up for a missed run, unless the run expires', async () => {
     async function startsAfterPause(options: orchd.HandlerOptions) {
       const { queue, starts } = await schedule(options);

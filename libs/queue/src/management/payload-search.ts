@@ -16,16 +16,18 @@ export function payloadTest(text: string, mask = (payload: unknown) => payload):
   if (typeof text !== 'string' || text.trim() === '' || text.length > MAX_TEXT_LENGTH) {
     throw new InvalidArgumentError('payload', `must be a non-blank string of at most ${MAX_TEXT_LENGTH} characters`);
   }
-  const wanted = fold(text);
+  const wanted = fold(text.trim());
   const number = Number(text);
-  // Both a name and a value can contain colons.
-  const fields = new Map([...wanted.matchAll(/:/g)].map(({ index }) => [wanted.slice(0, index), wanted.slice(index + 1)]));
+  // Both a name and a value can contain colons, and a field that is pasted from JSON has spaces and quotes.
+  const fields = new Map(
+    [...wanted.matchAll(/:/g)].map(({ index }) => [unquoted(wanted.slice(0, index)), unquoted(wanted.slice(index + 1))]),
+  );
   const matches = (name: string | null, value: unknown): boolean => {
     if (value === MASKED) return false;
     if (typeof value === 'string' ? fold(value).includes(wanted) : value === number) return true;
     const whole = name === null || fields.size === 0 ? undefined : fields.get(fold(name));
     if (whole === undefined) return false;
-    return typeof value === 'number' ? whole.trim() !== '' && value === Number(whole) : fold(String(value)) === whole;
+    return typeof value === 'number' ? whole.trim() !== '' && value === Number(whole) : unquoted(fold(String(value))) === whole;
   };
   // A shortcut that tested the raw JSON first would reveal masked values through timing.
   return (job) => someValue(mask(parseStored(job.payload)), matches);
@@ -41,6 +43,10 @@ export function nextPageSize(size: number, previous: readonly JobRecord[]): numb
 
 export function approximateBytes({ payload, result }: JobRecord): number {
   return payload.length + (result?.length ?? 0);
+}
+
+function unquoted(text: string): string {
+  return text.trim().replace(/^"(.*)",?$/s, '$1');
 }
 
 function fold(text: string): string {
