@@ -6,7 +6,7 @@ const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|job-context|context-errors|durable-context|failure-text|observable|payload-rules|step-options|with-schemas)|job/(job|progress|schema(-issues)?|(json|result)-text)|saved/(reserved|step-(format|note))|worker-pool/(run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|fan-out|history|(outcome|pause)-order|scheduler|shape-warnings|signal-waits|steps|step-(attempt|failures|log))))[.]ts$`;
+const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|job-context|context-errors|durable-context|failure-text|observable|payload-rules|step-options|with-schemas)|job/(job|progress|schema(-issues)?|(json|result)-text)|saved/(reserved|step-(format|note))|context/[^/.]+)[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';
@@ -26,6 +26,7 @@ const QUEUE_LAYERS = {
   base: ['logging/', 'time/', 'ignored-options.ts', 'real-timers.ts', 'version.ts'],
   job: ['job/', 'backoff/', 'recurrence/', 'saved/'],
   handler: ['handler/', 'middleware/', 'queue-rules.ts'],
+  context: ['context/'],
   'worker-pool': ['worker-pool/'],
   features: [
     'enqueue/',
@@ -44,29 +45,45 @@ const QUEUE_LAYERS = {
   testing: ['testing/'],
 };
 
+const POOL_DIRECTORY = 'libs/queue/src/worker-pool';
+/** The layers of the worker pool, from the lowest to the highest. */
+const POOL_LAYERS = {
+  shared: entriesOf(POOL_DIRECTORY).filter((name) => !name.endsWith('/')),
+  settle: ['settle/'],
+  claim: ['claim/'],
+  durable: ['durable/'],
+  sandbox: ['sandbox/'],
+  run: ['run/'],
+  supervise: ['supervise/'],
+};
+
 const rule = (name, comment, from, to) => ({ name, comment, severity: 'error', from, to });
 
 /** Throws unless the table matches the directory, because no rule would apply to an entry that it lacks. */
-function assertEachInOneLayer(listed) {
-  const present = readdirSync(`${__dirname}/libs/queue/src`, { withFileTypes: true })
-    .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
-    .filter((name) => !name.startsWith('.') && !new RegExp(SPEC).test(name));
+function assertEachInOneLayer(directory, listed) {
+  const present = entriesOf(directory);
   for (const name of new Set([...present, ...listed])) {
     const count = listed.filter((other) => other === name).length;
-    if (count !== 1) throw new Error(`QUEUE_LAYERS must list libs/queue/src/${name} once, but lists it ${count} times`);
-    if (!present.includes(name)) throw new Error(`QUEUE_LAYERS lists libs/queue/src/${name}, which does not exist`);
+    if (count !== 1) throw new Error(`The layers must list ${directory}/${name} once, but list it ${count} times`);
+    if (!present.includes(name)) throw new Error(`The layers list ${directory}/${name}, which does not exist`);
   }
 }
 
-function queueLayerRules() {
-  const layers = Object.values(QUEUE_LAYERS);
-  assertEachInOneLayer(layers.flat());
-  const paths = (entries) => entries.map((entry) => `${QUEUE}/${entry.replaceAll('.', '[.]')}`);
-  return Object.keys(QUEUE_LAYERS)
+function entriesOf(directory) {
+  return readdirSync(`${__dirname}/${directory}`, { withFileTypes: true })
+    .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
+    .filter((name) => !name.startsWith('.') && !new RegExp(SPEC).test(name));
+}
+
+function layerRules(prefix, directory, table) {
+  const layers = Object.values(table);
+  assertEachInOneLayer(directory, layers.flat());
+  const paths = (entries) => entries.map((entry) => `^${directory}/${entry.replaceAll('.', '[.]')}`);
+  return Object.keys(table)
     .slice(0, -1)
     .map((name, index) =>
       rule(
-        `queue-layer-${name}`,
+        `${prefix}-layer-${name}`,
         'A layer imports nothing from a higher one, not even types. Move the code down, or declare the interface that this layer needs.',
         { path: paths(layers[index]), pathNot: SPEC },
         { path: paths(layers.slice(index + 1).flat()) },
@@ -137,7 +154,8 @@ module.exports = {
     ),
 
     // inside queue
-    ...queueLayerRules(),
+    ...layerRules('queue', 'libs/queue/src', QUEUE_LAYERS),
+    ...layerRules('pool', POOL_DIRECTORY, POOL_LAYERS),
 
     // inside storage
     rule(

@@ -71,8 +71,8 @@ export type { ScheduleTiming } from './recurrence/timing.js';
 export { JobFailedError, ResultTimeoutError } from './waiting/results.js';
 export type { DeliveryOutcome, DeliveryReport } from './worker-pool/delivery-events.js';
 export type { WorkerPoolOptions } from './worker-pool/pool-options.js';
-export type { PoolSnapshot, WorkerFigures } from './worker-pool/supervise/pool-snapshot.js';
-export { assertQueueRules, type QueueDeclaration, type QueueOverride, type QueueWorkers } from './worker-pool/claim/served-queues.js';
+export type { PoolSnapshot, WorkerFigures } from './worker-pool/pool-snapshot.js';
+export { assertQueueRules, type QueueDeclaration, type QueueOverride, type QueueWorkers } from './worker-pool/served-queues.js';
 export type { UnservedJobs, UnservedReason } from './worker-pool/supervise/unserved-jobs.js';
 export { WorkerPool } from './worker-pool.js';
 

@@ -9,7 +9,7 @@ import { jobLabel, jobLog } from './logging/log.js';
 import type { DeliveryEvent } from './worker-pool/delivery-events.js';
 import { POLICY } from './worker-pool/policy.js';
 import type { PoolSettings } from './worker-pool/pool-options.js';
-import type { PoolCounters } from './worker-pool/supervise/pool-snapshot.js';
+import type { PoolCounters } from './worker-pool/pool-snapshot.js';
 
 const DONE = ['done'] as const;
 const FAILED = { delayed: ['failed', 'retry'], dead: ['failed', 'dead'], ready: ['failed'] } as const;

@@ -10,7 +10,7 @@ import { EDGE_MODULES, Lifecycle } from './nest/lifecycle.js';
 import type { QueueOptions } from './queue-options.js';
 import { QueueService } from './queue.service.js';
 import { WorkerPool } from './worker-pool.js';
-import { checkQueueName, splitDeclaration, type QueueDeclaration } from './worker-pool/claim/served-queues.js';
+import { checkQueueName, splitDeclaration, type QueueDeclaration } from './worker-pool/served-queues.js';
 
 const QUEUES = 'orchd:feature-queues';
 

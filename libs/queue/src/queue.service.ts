@@ -55,7 +55,7 @@ import { JobWaits } from './waiting/job-waits.js';
 import { checkedType } from './waiting/results.js';
 import { EmptyWait, type ScheduleRunner, type UntilEmptyOptions } from './waiting/until-empty.js';
 import type { WorkerPool } from './worker-pool.js';
-import { NO_WORKERS, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
+import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/supervise/unserved-jobs.js';
 
 /** The counters of this process. */

@@ -16,7 +16,7 @@ import { EDGE_MODULES, Lifecycle } from './nest/lifecycle.js';
 import { nestLog } from './nest/nest-log.js';
 import { QueueService } from './queue.service.js';
 import { WorkerPool } from './worker-pool.js';
-import { declareAll } from './worker-pool/claim/served-queues.js';
+import { declareAll } from './worker-pool/served-queues.js';
 import { poolSettings, type WorkerPoolOptions } from './worker-pool/pool-options.js';
 
 const builder = new ConfigurableModuleBuilder<WorkerPoolOptions>({ moduleName: 'OrchdWorkerPool' }).setClassMethodName('forRoot');

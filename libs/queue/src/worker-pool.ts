@@ -12,8 +12,8 @@ import { Maintenance, type ScheduleHost } from './maintenance/maintenance.js';
 import { clearInterval, setInterval } from './real-timers.js';
 import { declaredSchedules, type ScheduledQueue } from './schedule/declared-scheduler.js';
 import { defaultClock, isBuiltInClock } from './time/default-clock.js';
-import { QueueHolds } from './worker-pool/claim/queue-holds.js';
-import { checkQueueName, declareAll, type QueueWorkers } from './worker-pool/claim/served-queues.js';
+import { QueueHolds } from './worker-pool/queue-holds.js';
+import { checkQueueName, declareAll, type QueueWorkers } from './worker-pool/served-queues.js';
 import type { DeliveryEvents, DeliveryReport } from './worker-pool/delivery-events.js';
 import { ChildStore, type ChildEnqueuer } from './worker-pool/durable/child-store.js';
 import { handlerWarnings, poolWarnings } from './worker-pool/option-warnings.js';
@@ -26,9 +26,9 @@ import { PendingSettles } from './worker-pool/settle/pending-settles.js';
 import { Settler } from './worker-pool/settle/settler.js';
 import { LeaseKeeper } from './worker-pool/supervise/lease-keeper.js';
 import { Monitor } from './worker-pool/supervise/monitor.js';
-import { snapshotOf, type PoolCounters, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
+import { snapshotOf, type PoolCounters, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 import { UnservedJobsWatch, type UnservedJobs, type UnservedReason } from './worker-pool/supervise/unserved-jobs.js';
-import { WorkerLoop } from './worker-pool/worker-loop.js';
+import { WorkerLoop } from './worker-pool/run/worker-loop.js';
 
 /**
  * The workers of this process. The pool claims jobs, runs their handlers, records the outcomes, renews leases and stops hung handlers.

@@ -11,7 +11,7 @@ import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
 import { quietRuns } from './quiet-runs.js';
-import { StorageLatency } from '../worker-pool/supervise/storage-latency.js';
+import { StorageLatency } from '../worker-pool/storage-latency.js';
 
 const HEARTBEAT_MS = 5000;
 /** Three heartbeats can be lost before a process counts as missing. It then stays listed long enough for an alert and a person to react. */

@@ -1,6 +1,6 @@
 import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
 import { rejectTransactions } from '../ignored-options.js';
-import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
+import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/served-queues.js';
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
 import type { DroppedJobs } from './dropped-jobs.js';

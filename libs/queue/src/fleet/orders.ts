@@ -2,7 +2,7 @@
 import { InvalidArgumentError, LIMITS, refuseUnknownOptions, type StorageAdapter } from '@orchd/storage/core';
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
-import { checkLimits, type QueueOverride } from '../worker-pool/claim/served-queues.js';
+import { checkLimits, type QueueOverride } from '../worker-pool/served-queues.js';
 import { KINDS, ORDERS_CHANNEL, readRecords } from './records.js';
 
 /** A broadcast announces every change, so the poll only covers lost messages. */

@@ -1,7 +1,7 @@
 import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { ScheduleRequest } from '../schedule/stored-schedule.js';
-import type { QueueWorkers } from '../worker-pool/claim/served-queues.js';
-import type { StepRun } from '../worker-pool/durable/step-times.js';
+import type { QueueWorkers } from '../worker-pool/served-queues.js';
+import type { StepRun } from '../worker-pool/step-times.js';
 import { KINDS, readRecords, recordName } from './records.js';
 
 /**

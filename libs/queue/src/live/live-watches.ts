@@ -5,7 +5,7 @@ import { receivesBroadcasts } from '../time/periodic-service.js';
 import { watchTopic } from '../waiting/interest.js';
 import { keepAlive } from '../waiting/job-poller.js';
 import type { JobWaits } from '../waiting/job-waits.js';
-import { checkQueueName } from '../worker-pool/claim/served-queues.js';
+import { checkQueueName } from '../worker-pool/served-queues.js';
 import { EVENT_CHANNEL, type LiveListener, type ParentEvent, type WatchTarget, type WorkerEvent } from './live-event.js';
 import { WatchedJob } from './watched-job.js';
 

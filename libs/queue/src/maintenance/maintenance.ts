@@ -7,7 +7,7 @@ import type { ScheduleRequest } from '../schedule/stored-schedule.js';
 import { StoredScheduler } from '../schedule/stored-scheduler.js';
 import type { PeriodicService } from '../time/periodic-service.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
-import type { PoolCounters } from '../worker-pool/supervise/pool-snapshot.js';
+import type { PoolCounters } from '../worker-pool/pool-snapshot.js';
 import { DeathWatch } from './death-watch.js';
 import { Pruner } from './pruner.js';
 import { Reaper } from './reaper.js';

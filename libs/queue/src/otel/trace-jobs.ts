@@ -4,8 +4,8 @@ import { JobSuspended } from '../handler/durable-context.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
 import type { Job } from '../job/job.js';
 import type { JobMiddlewareFunction } from '../middleware/middleware.js';
-import { ON_STEP_FAILED } from '../worker-pool/run/context-port.js';
-import type { DeliveryContext } from '../worker-pool/run/handler-context.js';
+import { ON_STEP_FAILED } from '../context/context-port.js';
+import type { DeliveryContext } from '../context/handler-context.js';
 import { messagingAttributes, recordFailure, tracerOf, type TracingOptions } from './spans.js';
 
 /** The options of {@link traceJobs}. */

@@ -9,8 +9,8 @@ import { jobLabel } from '../logging/log.js';
 import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
-import { ProgressBuffer } from '../worker-pool/run/progress-buffer.js';
-import type { PoolCounters } from '../worker-pool/supervise/pool-snapshot.js';
+import { ProgressBuffer } from '../context/progress-buffer.js';
+import type { PoolCounters } from '../worker-pool/pool-snapshot.js';
 import type { RemoteRoster } from './remote-roster.js';
 
 /** A remote worker's heartbeat. Its reports are converted like those of `ctx.progress` and `ctx.log`, so they cannot make it fail. */

@@ -2,7 +2,7 @@ import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import type { Fleet } from '../fleet/fleet.js';
 import { REPORTED, type ProcessStatus } from '../fleet/process.js';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
-import type { QueueWorkers } from '../worker-pool/claim/served-queues.js';
+import type { QueueWorkers } from '../worker-pool/served-queues.js';
 
 /** The `owner` of a claim without a worker's name. No name contains a space. */
 export const UNNAMED = 'remote worker';

@@ -11,11 +11,11 @@ import { defaultLog } from '../logging/log.js';
 import { Maintenance } from '../maintenance/maintenance.js';
 import type { QueueService } from '../queue.service.js';
 import type { WorkerPool } from '../worker-pool.js';
-import { checkQueueName, queueWorkers, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
+import { checkQueueName, queueWorkers, type QueueWorkers } from '../worker-pool/served-queues.js';
 import type { DeliveryEvents, DeliveryReport } from '../worker-pool/delivery-events.js';
 import { expireJob, findExpired, recordStart, type Expiry } from '../worker-pool/expiry.js';
 import { poolSettings, type PoolSettings, type WorkerPoolOptions } from '../worker-pool/pool-options.js';
-import type { PoolCounters, PoolSnapshot } from '../worker-pool/supervise/pool-snapshot.js';
+import type { PoolCounters, PoolSnapshot } from '../worker-pool/pool-snapshot.js';
 import { RemoteDeliveries } from './remote-deliveries.js';
 import { RemoteRoster, UNNAMED } from './remote-roster.js';
 

@@ -15,7 +15,7 @@ import { publisherWithoutPool, type RetentionPublisher } from '../maintenance/sh
 import { jobDefaults, QUEUE_OPTIONS, type QueueOptions } from '../queue-options.js';
 import { QueueService } from '../queue.service.js';
 import { WorkerPool } from '../worker-pool.js';
-import { declareAll } from '../worker-pool/claim/served-queues.js';
+import { declareAll } from '../worker-pool/served-queues.js';
 import { POOL_OPTIONS, poolSettings, type WorkerPoolOptions } from '../worker-pool/pool-options.js';
 
 const CONTEXT_MAY_LEAK =

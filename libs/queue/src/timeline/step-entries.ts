@@ -4,7 +4,7 @@ import { parseStored } from '../job/job.js';
 import { savedValues } from '../saved/saved-values.js';
 import { CULPRIT_PREFIX, readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StoredKind } from '../saved/step-format.js';
 import { readNote, type StepNote } from '../saved/step-note.js';
-import type { StepRun } from '../worker-pool/durable/step-times.js';
+import type { StepRun } from '../worker-pool/step-times.js';
 import type { TimelineEntry } from './timeline-types.js';
 
 const MAX_VALUE_LENGTH = 8192;

@@ -2,12 +2,12 @@ import { inCleanContext, LIMITS, type Clock, type JobRecord } from '@orchd/stora
 import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { DeliveryEvents } from './delivery-events.js';
-import { StepTimes } from './durable/step-times.js';
+import { StepTimes } from './step-times.js';
 import type { FinalFailure } from '../saved/final-failure.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
-import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort, type DeliverySignal } from './run/context-port.js';
-import { ProgressBuffer } from './run/progress-buffer.js';
+import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort, type DeliverySignal } from '../context/context-port.js';
+import { ProgressBuffer } from '../context/progress-buffer.js';
 
 /**
  * - `waiting`: the job has a worker, but its handler has not started because it needs a thread or process.

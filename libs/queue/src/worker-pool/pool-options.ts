@@ -9,7 +9,7 @@ import { silentLog, type Log } from '../logging/log.js';
 import { layersOf } from '../middleware/chain.js';
 import type { JobMiddleware, JobMiddlewareFunction, MiddlewareList } from '../middleware/middleware.js';
 import { RETENTION_OPTIONS } from '../queue-rules.js';
-import { ServedQueues, type QueueDeclaration } from './claim/served-queues.js';
+import { ServedQueues, type QueueDeclaration } from './served-queues.js';
 import { DeliveryEvents, type DeliveryReport } from './delivery-events.js';
 
 export const DEFAULT_LEASE_MS = 30_000;

@@ -5,7 +5,7 @@ import { withCleanUpResults } from '../../saved/clean-up-results.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';
 import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../saved/saved-values.js';
-import { RETRIED_CHILDREN, type ChildBatch } from '../run/context-port.js';
+import { RETRIED_CHILDREN, type ChildBatch } from '../../context/context-port.js';
 
 /** A page of the largest outcomes takes 16 MiB. */
 const PAGE_SIZE = 250;

@@ -32,12 +32,12 @@ import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
+import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../../context/context-port.js';
 import { asCleanUp } from '../settle/cancel-on-failure.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
 import { forgetSteps } from './forget-steps.js';
-import { MAX_COPIED_SIGNAL } from './signal-waits.js';
+import { MAX_COPIED_SIGNAL } from '../../context/signal-waits.js';
 import { stopDescendants } from './stop-descendants.js';
 
 const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal', 'attempts'];

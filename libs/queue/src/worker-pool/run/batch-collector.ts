@@ -4,11 +4,11 @@ import type { BatchOptions } from '../../handler/handler.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import type { Job } from '../../job/job.js';
 import { isCrashSuspect } from '../claim/crash-suspects.js';
-import type { HeldLoop } from '../claim/queue-holds.js';
+import type { HeldLoop } from '../queue-holds.js';
 import type { Delivery } from '../delivery.js';
 import { recordStart } from '../expiry.js';
 import { POLICY } from '../policy.js';
-import { DeliverySignals, type DeliverySignal } from './context-port.js';
+import { DeliverySignals, type DeliverySignal } from '../../context/context-port.js';
 
 /** A job in a batch. Its delivery awaits the promise that `resolve` and `reject` settle. */
 interface Member {

@@ -5,12 +5,12 @@ import type { HandlerRegistry, RegisteredHandler } from '../../handler/handler.r
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { withSchemas } from '../../handler/with-schemas.js';
 import type { JobMiddlewareFunction } from '../../middleware/middleware.js';
-import type { HeldLoop } from '../claim/queue-holds.js';
+import type { HeldLoop } from '../queue-holds.js';
 import type { Delivery } from '../delivery.js';
 import { recordStart } from '../expiry.js';
 import { BatchCollector, type PartialBatch } from './batch-collector.js';
-import { runWithMiddleware } from './handler-chain.js';
-import { DeliveryContext } from './handler-context.js';
+import { runWithMiddleware } from '../handler-chain.js';
+import { DeliveryContext } from '../../context/handler-context.js';
 import { Child } from '../sandbox/child.js';
 import { SandboxRunner } from '../sandbox/sandbox.runner.js';
 import type { LoadFailures } from '../sandbox/load-failures.js';

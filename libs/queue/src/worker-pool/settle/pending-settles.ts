@@ -1,9 +1,9 @@
 import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
-import { StorageLatency } from '../supervise/storage-latency.js';
+import { StorageLatency } from '../storage-latency.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { PoolCounters } from '../supervise/pool-snapshot.js';
+import type { PoolCounters } from '../pool-snapshot.js';
 
 /** A storage call that records the outcome of a delivery. */
 export interface Settle {

@@ -5,7 +5,7 @@ import { PeriodicService } from '../../time/periodic-service.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { WorkerLoop } from '../worker-loop.js';
+import type { WorkerLoop } from '../run/worker-loop.js';
 
 /** A tick may be late by this share of the interval before the event loop counts as blocked. */
 const TOLERANCE = 0.1;

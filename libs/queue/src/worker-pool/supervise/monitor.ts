@@ -4,7 +4,7 @@ import { PeriodicService } from '../../time/periodic-service.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { WorkerLoop } from '../worker-loop.js';
+import type { WorkerLoop } from '../run/worker-loop.js';
 
 const { checksPerTimeout, maxIntervalMs, longRunMs } = POLICY.monitor;
 

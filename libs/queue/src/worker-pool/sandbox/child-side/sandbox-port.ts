@@ -1,5 +1,5 @@
-import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort } from '../../run/context-port.js';
-import { ProgressBuffer } from '../../run/progress-buffer.js';
+import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort } from '../../../context/context-port.js';
+import { ProgressBuffer } from '../../../context/progress-buffer.js';
 import { clearTimeout, nowMs, setTimeout } from './primordials.js';
 import { reviveError, type CallAnswer, type ParentChannel, type TextLimits } from './protocol.js';
 

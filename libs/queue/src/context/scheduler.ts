@@ -1,9 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { JobSuspended } from '../../handler/durable-context.js';
-import { errorFields, failureText } from '../../handler/failure-text.js';
-import { outcomeOf } from '../../handler/handler-outcome.js';
-import { nextTurn } from '../../real-timers.js';
-import { MAX_MESSAGE_LENGTH, type ContextPort } from '../run/context-port.js';
+import { JobSuspended } from '../handler/durable-context.js';
+import { errorFields, failureText } from '../handler/failure-text.js';
+import { outcomeOf } from '../handler/handler-outcome.js';
+import { nextTurn } from '../real-timers.js';
+import { MAX_MESSAGE_LENGTH, type ContextPort } from './context-port.js';
 import { nextPause, type Call, type Pause } from './pause-order.js';
 import { ShapeWarnings } from './shape-warnings.js';
 

@@ -1,12 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { inCleanContext, LIMITS, type EnqueueOutcome, type JobRecord } from '@orchd/storage/core';
-import { payloadText, type JobRequest } from '../../job/job-request.js';
-import { jobWith, parsePayload, parseStored, type Job } from '../../job/job.js';
-import { ResultText, resultText } from '../../job/result-text.js';
-import { runChain } from '../../middleware/chain.js';
-import type { JobMiddlewareFunction } from '../../middleware/middleware.js';
-import { TERMINATED, type Delivery } from '../delivery.js';
-import { DeliveryContext } from './handler-context.js';
+import { payloadText, type JobRequest } from '../job/job-request.js';
+import { jobWith, parsePayload, parseStored, type Job } from '../job/job.js';
+import { ResultText, resultText } from '../job/result-text.js';
+import { runChain } from '../middleware/chain.js';
+import type { JobMiddlewareFunction } from '../middleware/middleware.js';
+import { TERMINATED, type Delivery } from './delivery.js';
+import { DeliveryContext } from '../context/handler-context.js';
 
 export type SandboxReply = ResultText | typeof TERMINATED;
 

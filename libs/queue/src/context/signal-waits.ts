@@ -1,12 +1,12 @@
 // The handler's side of `ctx.waitForSignal`. Taking a signal is saving a step, so a crash can neither lose a signal nor take it twice.
-import { strictJson } from '../../handler/context-errors.js';
-import type { SignalDefinition, SignalOutcome } from '../../handler/durable-context.js';
-import { shorten } from '../../handler/failure-text.js';
-import { parseStored } from '../../job/job.js';
-import { stringify } from '../../job/json-text.js';
-import { validate, type Schema } from '../../job/schema.js';
-import type { SignalState } from '../../saved/step-format.js';
-import type { ContextPort, SignalRequest } from '../run/context-port.js';
+import { strictJson } from '../handler/context-errors.js';
+import type { SignalDefinition, SignalOutcome } from '../handler/durable-context.js';
+import { shorten } from '../handler/failure-text.js';
+import { parseStored } from '../job/job.js';
+import { stringify } from '../job/json-text.js';
+import { validate, type Schema } from '../job/schema.js';
+import type { SignalState } from '../saved/step-format.js';
+import type { ContextPort, SignalRequest } from './context-port.js';
 import type { StepLog } from './step-log.js';
 
 /** Every delivery loads all steps, so a step copies the value of its signal only up to this many characters. */

@@ -1,12 +1,12 @@
 import type { AnyTransaction } from '@orchd/storage/core';
-import { JobSuspended, type CancelContext, type WorkflowContext } from '../../handler/durable-context.js';
-import type { Handler, HandlerOptions } from '../../handler/handler.js';
-import type { Completion } from '../../handler/job-context.js';
-import { lastValue } from '../../handler/observable.js';
-import { WARN_ONCE, withSchemas } from '../../handler/with-schemas.js';
-import type { Job } from '../../job/job.js';
+import { JobSuspended, type CancelContext, type WorkflowContext } from '../handler/durable-context.js';
+import type { Handler, HandlerOptions } from '../handler/handler.js';
+import type { Completion } from '../handler/job-context.js';
+import { lastValue } from '../handler/observable.js';
+import { WARN_ONCE, withSchemas } from '../handler/with-schemas.js';
+import type { Job } from '../job/job.js';
 import { ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
-import { DurableMethods } from '../durable/durable-methods.js';
+import { DurableMethods } from './durable-methods.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
 

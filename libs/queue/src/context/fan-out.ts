@@ -1,10 +1,10 @@
-import { waitCall } from '../../handler/context-errors.js';
-import { errorFields } from '../../handler/failure-text.js';
-import { outcomeOf } from '../../handler/handler-outcome.js';
-import type { Job } from '../../job/job.js';
-import { enqueuedKey } from '../../saved/reserved.js';
-import type { SavedAttempts } from '../../saved/step-format.js';
-import type { ContextPort, NoRoom, WaitState } from '../run/context-port.js';
+import { waitCall } from '../handler/context-errors.js';
+import { errorFields } from '../handler/failure-text.js';
+import { outcomeOf } from '../handler/handler-outcome.js';
+import type { Job } from '../job/job.js';
+import { enqueuedKey } from '../saved/reserved.js';
+import type { SavedAttempts } from '../saved/step-format.js';
+import type { ContextPort, NoRoom, WaitState } from './context-port.js';
 import { batchesOf, countOf, type ChildRequests } from './children.js';
 import type { History } from './history.js';
 import type { Scheduler } from './scheduler.js';

@@ -1,8 +1,8 @@
 import { jest } from '@jest/globals';
-import type { HandlerContext } from '../../handler/durable-context.js';
-import type { HandlerOptions } from '../../handler/handler.js';
-import { createTestQueue } from '../../testing/create-test-queue.js';
-import { PoolFixture, until } from '../pool.fixture.js';
+import type { HandlerContext } from '../handler/durable-context.js';
+import type { HandlerOptions } from '../handler/handler.js';
+import { createTestQueue } from '../testing/create-test-queue.js';
+import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
 
 const HOUR = 3_600_000;
 const ID = 'main';

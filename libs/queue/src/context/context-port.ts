@@ -1,12 +1,12 @@
 import type { RecordedError, SavedPage, AnyTransaction } from '@orchd/storage/core';
-import type { StepOptions } from '../../handler/step-options.js';
-import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
-import type { HandlerOptions } from '../../handler/handler.js';
-import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/job-context.js';
-import type { StepFailure } from '../../handler/job-events.js';
-import type { SavedList } from '../../saved/saved-values.js';
-import type { SavedAttempts, SignalState, SuspendedState } from '../../saved/step-format.js';
-import type { StepPlace } from '../../saved/step-note.js';
+import type { StepOptions } from '../handler/step-options.js';
+import { HANDLER_OUTCOME, type HandlerOutcome } from '../handler/handler-outcome.js';
+import type { HandlerOptions } from '../handler/handler.js';
+import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../handler/job-context.js';
+import type { StepFailure } from '../handler/job-events.js';
+import type { SavedList } from '../saved/saved-values.js';
+import type { SavedAttempts, SignalState, SuspendedState } from '../saved/step-format.js';
+import type { StepPlace } from '../saved/step-note.js';
 
 /** This is `LIMITS.errorMessage`, which a sandbox cannot import. */
 export const MAX_MESSAGE_LENGTH = 2000;

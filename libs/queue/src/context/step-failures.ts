@@ -1,8 +1,8 @@
 // The rules for the failures of steps that have no attempts of their own.
-import { runAgain, savedError } from '../../handler/context-errors.js';
-import { causesOf, errorFields } from '../../handler/failure-text.js';
-import { outcomeOf } from '../../handler/handler-outcome.js';
-import type { SavedFailure } from '../../saved/step-format.js';
+import { runAgain, savedError } from '../handler/context-errors.js';
+import { causesOf, errorFields } from '../handler/failure-text.js';
+import { outcomeOf } from '../handler/handler-outcome.js';
+import type { SavedFailure } from '../saved/step-format.js';
 
 /** Where failures are stored. */
 export interface FailureStore {

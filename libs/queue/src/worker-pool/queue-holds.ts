@@ -1,6 +1,6 @@
 import type { StorageAdapter } from '@orchd/storage/core';
-import { inWords } from '../../logging/log.js';
-import type { PoolSettings } from '../pool-options.js';
+import { inWords } from '../logging/log.js';
+import type { PoolSettings } from './pool-options.js';
 
 /** A hold that starts or grows by less than this is left to the next regular heartbeat, so that a burst of 429s adds few writes. */
 const ANNOUNCED_MS = 1000;

@@ -1,12 +1,12 @@
 // Examples of the rules W1 to W4. test/workflows checks them for generated programs.
 import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
-import type { WorkflowContext } from '../../handler/durable-context.js';
-import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { silentLog } from '../../logging/log.js';
-import { createTestQueue } from '../../testing/create-test-queue.js';
-import { turns, until } from '../pool.fixture.js';
-import { HOUR, Workflow } from './workflow.fixture.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
+import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
+import { silentLog } from '../logging/log.js';
+import { createTestQueue } from '../testing/create-test-queue.js';
+import { turns, until } from '../worker-pool/pool.fixture.js';
+import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 
 const ONCE = { steps: { maxAttempts: 1 } };
 

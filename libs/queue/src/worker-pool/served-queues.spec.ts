@@ -1,4 +1,4 @@
-import { PoolFixture, turns } from '../pool.fixture.js';
+import { PoolFixture, turns } from './pool.fixture.js';
 
 let fixture: PoolFixture;
 

@@ -1,4 +1,4 @@
-import { lineOf, percentOf, textOf } from '../../job/progress.js';
+import { lineOf, percentOf, textOf } from '../job/progress.js';
 
 /** A handler's latest progress and its most recent log lines. */
 export interface ProgressUpdate {

@@ -1,13 +1,13 @@
 // One call of a step's function: its options, its timeout, its transaction, and the description of its failure.
 import type { AnyTransaction } from '@orchd/storage/core';
-import { checkedDelay } from '../../backoff/checked-delay.js';
-import { invalidArgument, savedError } from '../../handler/context-errors.js';
-import type { StepAttempt } from '../../handler/durable-context.js';
-import { causesOf, errorFields, failureText, stackOf } from '../../handler/failure-text.js';
-import { isDeliberate, outcomeOf } from '../../handler/handler-outcome.js';
-import { checkStepOptions, mergeStepOptions, type StepOptions } from '../../handler/step-options.js';
-import type { Job } from '../../job/job.js';
-import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from '../run/context-port.js';
+import { checkedDelay } from '../backoff/checked-delay.js';
+import { invalidArgument, savedError } from '../handler/context-errors.js';
+import type { StepAttempt } from '../handler/durable-context.js';
+import { causesOf, errorFields, failureText, stackOf } from '../handler/failure-text.js';
+import { isDeliberate, outcomeOf } from '../handler/handler-outcome.js';
+import { checkStepOptions, mergeStepOptions, type StepOptions } from '../handler/step-options.js';
+import type { Job } from '../job/job.js';
+import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from './context-port.js';
 import type { Call } from './pause-order.js';
 
 export type StepFunction = (step: StepAttempt) => unknown;

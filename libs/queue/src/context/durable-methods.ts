@@ -1,11 +1,11 @@
 import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
-import { invalidArgument, strictJson } from '../../handler/context-errors.js';
-import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../../handler/durable-context.js';
-import { failureText } from '../../handler/failure-text.js';
-import type { JobContext } from '../../handler/job-context.js';
-import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
-import { parsePayload, type Job } from '../../job/job.js';
-import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from '../run/context-port.js';
+import { invalidArgument, strictJson } from '../handler/context-errors.js';
+import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../handler/durable-context.js';
+import { failureText } from '../handler/failure-text.js';
+import type { JobContext } from '../handler/job-context.js';
+import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../handler/step-options.js';
+import { parsePayload, type Job } from '../job/job.js';
+import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from './context-port.js';
 import { childOutcomes, type ChildRequests } from './children.js';
 import { FanOut } from './fan-out.js';
 import { History } from './history.js';

@@ -1,11 +1,11 @@
 // The handler's side of children: cutting requests into batches, and reading outcomes. Neither holds more than one page in memory.
-import { fatal, invalidArgument, strictJson } from '../../handler/context-errors.js';
-import type { ChildOutcome, ChildOutcomes } from '../../handler/durable-context.js';
-import { applyRules, rulesOf } from '../../handler/payload-rules.js';
-import type { JobRequest } from '../../job/job-request.js';
-import { countJobs, parseStored } from '../../job/job.js';
-import type { SavedEntry, SavedList } from '../../saved/saved-values.js';
-import type { ContextPort } from '../run/context-port.js';
+import { fatal, invalidArgument, strictJson } from '../handler/context-errors.js';
+import type { ChildOutcome, ChildOutcomes } from '../handler/durable-context.js';
+import { applyRules, rulesOf } from '../handler/payload-rules.js';
+import type { JobRequest } from '../job/job-request.js';
+import { countJobs, parseStored } from '../job/job.js';
+import type { SavedEntry, SavedList } from '../saved/saved-values.js';
+import type { ContextPort } from './context-port.js';
 import type { History } from './history.js';
 
 export type ChildRequests = Iterable<JobRequest> | AsyncIterable<JobRequest>;

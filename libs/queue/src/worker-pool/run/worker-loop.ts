@@ -1,24 +1,24 @@
 import { inCleanContext, leasesExpire, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
-import { storageRetryMs } from '../backoff/storage-retry.js';
-import type { DeliveryEndReason } from '../handler/job-context.js';
-import type { HandlerRegistry } from '../handler/handler.registry.js';
-import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
-import { jobLabel, jobLog } from '../logging/log.js';
-import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.js';
-import { CrashSuspects, isCrashSuspect } from './claim/crash-suspects.js';
-import { GroupPacer } from './claim/group-pacer.js';
-import { PrefetchBuffer } from './claim/prefetch-buffer.js';
-import type { DeliveryEvents } from './delivery-events.js';
-import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from './delivery.js';
-import type { ContextCallTable, DeliveryHost, Outcome } from './delivery.js';
-import type { ChildStore } from './durable/child-store.js';
-import { assertActive, DurableCallHandler } from './durable/durable-calls.js';
-import { findExpired } from './expiry.js';
-import { POLICY } from './policy.js';
-import type { PoolSettings } from './pool-options.js';
-import type { Runners } from './run/runners.js';
-import type { Settler, Wait } from './settle/settler.js';
-import type { PoolCounters } from './supervise/pool-snapshot.js';
+import { storageRetryMs } from '../../backoff/storage-retry.js';
+import type { DeliveryEndReason } from '../../handler/job-context.js';
+import type { HandlerRegistry } from '../../handler/handler.registry.js';
+import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { jobLabel, jobLog } from '../../logging/log.js';
+import { ClaimPacer, type Capacity, type ClaimPlan } from '../claim/claim-pacer.js';
+import { CrashSuspects, isCrashSuspect } from '../claim/crash-suspects.js';
+import { GroupPacer } from '../claim/group-pacer.js';
+import { PrefetchBuffer } from '../claim/prefetch-buffer.js';
+import type { DeliveryEvents } from '../delivery-events.js';
+import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
+import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
+import type { ChildStore } from '../durable/child-store.js';
+import { assertActive, DurableCallHandler } from '../durable/durable-calls.js';
+import { findExpired } from '../expiry.js';
+import { POLICY } from '../policy.js';
+import type { PoolSettings } from '../pool-options.js';
+import type { Runners } from './runners.js';
+import type { Settler, Wait } from '../settle/settler.js';
+import type { PoolCounters } from '../pool-snapshot.js';
 
 /** The workers of one queue. A worker is only a slot for one job, so counting them is enough. */
 interface Lane {

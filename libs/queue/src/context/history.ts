@@ -1,10 +1,10 @@
-import { savedError } from '../../handler/context-errors.js';
-import type { ChildOutcome } from '../../handler/durable-context.js';
-import { causesOf } from '../../handler/failure-text.js';
-import type { Job } from '../../job/job.js';
-import { RESERVED, seenChild, wasRetriedSince } from '../../saved/reserved.js';
-import { failedChildrenValue, type SavedAttempts } from '../../saved/step-format.js';
-import type { ContextPort } from '../run/context-port.js';
+import { savedError } from '../handler/context-errors.js';
+import type { ChildOutcome } from '../handler/durable-context.js';
+import { causesOf } from '../handler/failure-text.js';
+import type { Job } from '../job/job.js';
+import { RESERVED, seenChild, wasRetriedSince } from '../saved/reserved.js';
+import { failedChildrenValue, type SavedAttempts } from '../saved/step-format.js';
+import type { ContextPort } from './context-port.js';
 import { OutcomeOrder } from './outcome-order.js';
 import type { Call } from './pause-order.js';
 import { runningStep, type Scheduler } from './scheduler.js';

@@ -1,5 +1,5 @@
-import { waitCall } from '../../handler/context-errors.js';
-import { reportLoss, warnOnce, type ContextPort } from '../run/context-port.js';
+import { waitCall } from '../handler/context-errors.js';
+import { reportLoss, warnOnce, type ContextPort } from './context-port.js';
 import type { Call, Pause } from './pause-order.js';
 
 const MAX_LISTED_CALLS = 3;

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { OrchdError } from '@orchd/storage';
-import { HandlerRegistry } from '../../handler/handler.registry.js';
-import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { WorkerPool } from '../../worker-pool.js';
-import { PoolFixture, turns, until } from '../pool.fixture.js';
-import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
+import { WorkerPool } from '../worker-pool.js';
+import { PoolFixture, turns, until } from './pool.fixture.js';
+import { SandboxFixture } from './sandbox/sandbox.fixture.js';
 
 describe('RateLimited', () => {
   let f: PoolFixture;

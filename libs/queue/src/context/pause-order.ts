@@ -1,5 +1,5 @@
 // Which branch of a handler continues when all of them are blocked (ADR 0026). The choice never depends on timing.
-import type { StepKind } from '../../saved/step-format.js';
+import type { StepKind } from '../saved/step-format.js';
 
 /** A call of a step or a wait. */
 export interface Call {

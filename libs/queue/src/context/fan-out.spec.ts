@@ -1,10 +1,10 @@
 import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
-import type { WorkflowContext } from '../../handler/durable-context.js';
-import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { turns, until } from '../pool.fixture.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
+import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
+import { turns, until } from '../worker-pool/pool.fixture.js';
 import type { ChildRequests } from './children.js';
-import { HOUR, Workflow } from './workflow.fixture.js';
+import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 
 const OPTIONS = { steps: {}, maxAttempts: 2 };
 const PART = { type: 'part' };

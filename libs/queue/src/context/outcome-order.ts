@@ -1,4 +1,4 @@
-import { setImmediate } from '../../real-timers.js';
+import { setImmediate } from '../real-timers.js';
 
 /** A place in the order. `deliver` is set once the outcome is known. */
 export interface Turn {

@@ -1,8 +1,8 @@
 import type { AnyTransaction } from '@orchd/storage/core';
-import { fatal, invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
-import { parseStored } from '../../job/job.js';
-import { containsDate, findHiddenContent } from '../../job/json-text.js';
-import { isReserved, RESERVED } from '../../saved/reserved.js';
+import { fatal, invalidArgument, strictJson, waitCall } from '../handler/context-errors.js';
+import { parseStored } from '../job/job.js';
+import { containsDate, findHiddenContent } from '../job/json-text.js';
+import { isReserved, RESERVED } from '../saved/reserved.js';
 import {
   CULPRIT_PREFIX,
   readStep,
@@ -12,9 +12,9 @@ import {
   type Step,
   type StepKind,
   type StoredKind,
-} from '../../saved/step-format.js';
-import { readNote, type StepPlace } from '../../saved/step-note.js';
-import { RETRIED_CHILDREN, warnOnce, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
+} from '../saved/step-format.js';
+import { readNote, type StepPlace } from '../saved/step-note.js';
+import { RETRIED_CHILDREN, warnOnce, type ContextPort, type DeliveryFacts, type DurableCalls } from './context-port.js';
 import { runningStep, type Scheduler } from './scheduler.js';
 
 const MAX_NAMES = 1000;

@@ -1,4 +1,4 @@
-import type { Delivery } from '../delivery.js';
+import type { Delivery } from './delivery.js';
 
 /** The mutable counters behind a {@link PoolSnapshot}, which documents them. */
 export interface PoolCounters {

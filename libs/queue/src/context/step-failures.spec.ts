@@ -1,8 +1,8 @@
 import { jest } from '@jest/globals';
-import type { DurableContext } from '../../handler/durable-context.js';
-import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { culpritValue } from '../../saved/step-format.js';
-import { PoolFixture, until } from '../pool.fixture.js';
+import type { DurableContext } from '../handler/durable-context.js';
+import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
+import { culpritValue } from '../saved/step-format.js';
+import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
 
 class Declined extends Error {
   override readonly name = 'Declined';

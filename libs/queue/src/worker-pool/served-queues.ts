@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, refuseUnknownOptions, type ClaimRate } from '@orchd/storage/core';
 import { checkInteger } from '@orchd/storage/internal';
-import { checkQueueRules, QUEUE_DEFAULTS, type DeclaredQueues, type QueueRules } from '../../queue-rules.js';
+import { checkQueueRules, QUEUE_DEFAULTS, type DeclaredQueues, type QueueRules } from '../queue-rules.js';
 
 export const DEFAULT_WORKERS = 16;
 
