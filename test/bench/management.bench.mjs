@@ -36,7 +36,8 @@ async function bulk() {
     about:
       `Each action changes ${shown(jobs, 0)} jobs, while the same process enqueues a job into another queue every 5 ms. A cell has the ` +
       "duration of the action, which for orchd includes counting first, and the p99 of those enqueues. Redis uses `appendfsync always`. BullMQ's " +
-      'nearest equivalents are `promoteJobs`, `retryJobs` and `clean`, which select only by queue and state. It has no cancelled state.',
+      'nearest equivalents are `promoteJobs`, `retryJobs` and `clean`, which select only by queue and state. It has no cancelled state. ' +
+      'Each figure on this page comes from one run.',
     columns: ['', 'run now', 'cancel', 'retry', 'delete'],
     rows: runs.map(([name, run]) => [name, ...ACTIONS.map((action) => cell(run[action]))]),
     runs,

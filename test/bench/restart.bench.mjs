@@ -1,5 +1,6 @@
 // npm run bench -- restart [--quick] [--only open,takeover,retention,waiting]: measures how long the write-ahead log takes to open, and
 // the memory of its jobs. Every measurement runs in its own process.
+import { BASELINE } from './lib/checkouts.mjs';
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
@@ -18,4 +19,5 @@ const progress = (what) => process.stderr.write(`${what}\n`);
 const child = (measurement, args, nodeFlags) => runScript('restart-child.mjs', [measurement, JSON.stringify(args)], nodeFlags);
 
 for (const part of parts) report.add(await PARTS[part]({ work, quick, child, progress }));
-report.finish({ keep: !quick && parts.length === Object.keys(PARTS).length });
+// A baseline adds its rows to the tables, and a page describes only one commit.
+report.finish({ keep: !quick && !BASELINE && parts.length === Object.keys(PARTS).length });

@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { ROOT } from './checkouts.mjs';
 
 const BENCH = join(ROOT, 'test/bench');
-const ORCHD = join(ROOT, 'apps/orchd/dist/main.js');
+const ORCHD = join(ROOT, 'dist/service/main.js');
 const LOADGEN = join(ROOT, 'apps/loadgen/dist/main.js');
 
 const READY_POLL_MS = 5;
@@ -68,7 +68,7 @@ class Server {
   }
 }
 
-/** Starts the built service, and resolves when it is ready. Port 0 selects a free port. */
+/** Starts the bundled service that the package ships, and resolves when it is ready. Port 0 selects a free port. */
 export function startOrchd(flags, port = 0, nodeFlags = []) {
   return new Server('orchd', ORCHD, ['--port', String(port), ...flags], nodeFlags).begin((url) =>
     fetch(`${url}/readyz`).then(({ ok }) => ok),

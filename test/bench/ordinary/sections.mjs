@@ -7,7 +7,8 @@ import { LOADS } from './loads.mjs';
 const methodOf = (turns) => `Each library has its own process and its own empty storage. After a warm-up of a fixed number of calls, the \
 libraries take ${turns} turns of ${LOADS.enqueue.sliceMs} ms, or of ${LOADS.heavy.sliceMs} ms with 32 callers. Every turn gives one ratio. A row \
 shows the turn with the median ratio, so its ratio is the quotient of its two rates, which are calls or jobs per second. The last column is the \
-range of the middle half of the ratios. The machine's speed drifts, so do not compare the rates of different rows.
+range of the middle half of the ratios. If that range includes 1, the ratio is in parentheses, because the difference may be noise. \
+The machine's speed drifts, so do not compare the rates of different rows.
 
 - A payload has 230 bytes, and the handlers are empty. Every library has its default settings, except that batched graphile-worker claims 128 \
 jobs ahead and completes them in batches.
@@ -35,7 +36,8 @@ function rivalsIn({ storage, rates }) {
 const rateOf = (rate) => shown(rate, rate < 200 ? 1 : 0);
 
 function cellsOf({ value, other, ratio, low, high }) {
-  return [rateOf(value), rateOf(other), shown(ratio, 2), `${shown(low, 2)}-${shown(high, 2)}`];
+  const mayBeNoise = low <= 1 && high >= 1;
+  return [rateOf(value), rateOf(other), mayBeNoise ? `(${shown(ratio, 2)})` : shown(ratio, 2), `${shown(low, 2)}-${shown(high, 2)}`];
 }
 
 /** Returns the line that reports the progress of a run. */
@@ -103,6 +105,7 @@ export function sectionsOf(all, turns) {
     },
     {
       title: 'Another version of orchd',
+      hasBaseline: true,
       about: BASELINE && `The baseline is orchd at ${revisionOf(BASELINE)}, to which \`BENCH_BASELINE\` pointed.`,
       columns: columns('orchd', 'baseline'),
       rows: pairRows('orchd', 'baseline', all),

@@ -1,7 +1,7 @@
 import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { mean, median } from '../lib/statistics.mjs';
-import { figure } from '../lib/report.mjs';
+import { median } from '../lib/statistics.mjs';
+import { ratioFigure } from '../lib/report.mjs';
 import { CLIENTS, complete, runAgainstOrchd, WORKERS } from './experiment.mjs';
 import { PUBLISHED } from './published.mjs';
 
@@ -31,7 +31,6 @@ export async function durability({ work, repeats, quick, progress }) {
   const runs = await inTurn(rounds, variants, (what) => progress(`durability, ${what}`));
   const submit = (name) => runs[name].map(({ submit_s }) => submit_s);
   const total = (name) => runs[name].map(({ total_s }) => total_s);
-  const ratio = (figure) => figure(submit('always')) / figure(submit('memory'));
   return {
     title: 'Durability',
     about:
@@ -48,10 +47,7 @@ export async function durability({ work, repeats, quick, progress }) {
       shown(PUBLISHED.durability[name].submitS, 2),
       shown(PUBLISHED.durability[name].totalS, 2),
     ]),
-    figures: [
-      figure('submit, fsync always / memory (medians)', ratio(median)),
-      figure('submit, fsync always / memory (means)', ratio(mean)),
-    ],
+    figures: [ratioFigure('submit time, fsync always / memory', submit('always'), submit('memory'))],
     runs,
   };
 }

@@ -3,7 +3,7 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runScript, startOrchd, startServer } from '../lib/processes.mjs';
 import { median } from '../lib/statistics.mjs';
-import { figure } from '../lib/report.mjs';
+import { ratioFigure } from '../lib/report.mjs';
 import { CLIENTS } from './experiment.mjs';
 
 /** The seconds of warm-up and of measurement. A server is warm after a few thousand requests. */
@@ -24,17 +24,16 @@ export async function submitRate({ work, repeats, quick, progress }) {
     validate: async () => rateOf(await startServer('validate-only-server.mjs'), times),
   };
   const runs = await inTurn(repeats, variants, (what) => progress(`POST /jobs, ${what}`));
-  const typical = (name) => median(runs[name]);
   return {
     title: 'POST /jobs',
     about:
       `${CLIENTS} keep-alive clients in a separate process submit jobs as fast as they can for ${times[1]} s, after a warm-up of ${times[0]} s. ` +
       'The service has the role `api`, so it runs no jobs. The last server has none of its hooks, limits or error handling.',
     columns: ['server', 'runs', 'accepted/s (median)', 'mean'],
-    rows: Object.keys(variants).map((name) => [NAMES[name], repeats, shown(typical(name), 0), withInterval(runs[name], 0)]),
+    rows: Object.keys(variants).map((name) => [NAMES[name], repeats, shown(median(runs[name]), 0), withInterval(runs[name], 0)]),
     figures: [
-      figure('fsync always / memory (medians)', typical('always') / typical('memory')),
-      figure('fsync always / validation only (medians)', typical('always') / typical('validate')),
+      ratioFigure('fsync always / memory', runs.always, runs.memory),
+      ratioFigure('fsync always / validation only', runs.always, runs.validate),
     ],
     runs,
   };

@@ -1,4 +1,4 @@
-import { shown, withInterval } from '../lib/format.mjs';
+import { ratioBeyondNoise, shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runLoadgen, startServer } from '../lib/processes.mjs';
 import { mean } from '../lib/statistics.mjs';
@@ -76,7 +76,6 @@ async function withBareServer(workers, use) {
 
 const ideal = (workers) => (workers * 1000) / WORK_MS;
 const percentOfIdeal = (jobsPerS, workers) => (100 * jobsPerS) / ideal(workers);
-const ratios = ({ orchd, bare }) => orchd.map((value, i) => value / bare[i]);
 
 function row(workers, jobs, repeats, { first, warm }) {
   const percent = ({ orchd }) => shown(percentOfIdeal(mean(orchd), workers), 1);
@@ -86,9 +85,9 @@ function row(workers, jobs, repeats, { first, warm }) {
     repeats,
     withInterval(warm.orchd, 1),
     percent(warm),
-    withInterval(ratios(warm), 3),
+    ratioBeyondNoise(warm.orchd, warm.bare),
     percent(first),
-    withInterval(ratios(first), 3),
+    ratioBeyondNoise(first.orchd, first.bare),
     shown(percentOfIdeal(PUBLISHED.throughput[workers], workers), 1),
   ];
 }

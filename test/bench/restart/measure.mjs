@@ -144,17 +144,17 @@ export async function restart({ work, quick, child, progress }) {
     if (log.runs > 0) runs['Redis with BullMQ'] = [await redisLoad(work, log)];
     const medianOf = (side, field) => median(runs[side].map((run) => run[field]));
     for (const side of Object.keys(runs)) {
-      const ratio = medianOf(side, 'seconds') / medianOf('JSON.parse of the records', 'seconds');
-      rows.push([title, side, shown(medianOf(side, 'seconds'), 2), shown(medianOf(side, 'cpuSeconds'), 2), shown(ratio, 1)]);
+      rows.push([title, side, shown(medianOf(side, 'seconds'), 2), shown(medianOf(side, 'cpuSeconds'), 2)]);
     }
   }
   return {
     title: 'The time to open a log',
     about:
       'The time of `open()` in a new process, with the log in the page cache and payloads of about 100 bytes. CPU time includes the ' +
-      'threads of the garbage collector. Redis is timed from its start until it has loaded its append-only file and accepts connections.' +
+      'threads of the garbage collector. Redis is timed from its start until it has loaded its append-only file and accepts connections. ' +
+      'Each figure comes from one run.' +
       (checkout ? ' `BENCH_BASELINE` pointed to a built checkout of the other version of orchd.' : ''),
-    columns: ['log', '', 'seconds', 'CPU seconds', 'times JSON.parse'],
+    columns: ['log', '', 'seconds', 'CPU seconds'],
     rows,
     runs: results,
   };
