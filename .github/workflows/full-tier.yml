@@ -1,4 +1,4 @@
-# Runs all rounds of the randomized tests and all installs, every night and before a release.
+# Runs all rounds of the randomized tests and all installs, every night and before a release. It also audits the bundled packages.
 name: full tier
 on:
   schedule: [{ cron: '17 2 * * *' }]
@@ -6,6 +6,17 @@ on:
   workflow_dispatch:
 
 jobs:
+  audit:
+    if: github.event_name != 'push' # An advisory that has no fix yet must not block a release.
+    runs-on: ubuntu-latest
+    permissions: { contents: read }
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with: { node-version: 24 }
+      - run: npm ci
+      - run: node scripts/audit-bundle.mjs
+
   test:
     strategy:
       fail-fast: false
