@@ -61,7 +61,7 @@ describe('the package, installed from its tarball', () => {
     expect(files.filter((file) => /[.](spec|fixture|tsbuildinfo|map)|^src[/]|^test[/]/.test(file))).toEqual([]);
   });
 
-  it('contains llms.txt, the manual, and everything that any page links to except for source files', () => {
+  it('contains llms.txt, the manual, and everything that any page links to', () => {
     const linksOf = (page: string) =>
       Array.from(readFileSync(join(app.orchd, page), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]+)[)#]/g), ([, file]) =>
         join(dirname(page), file!),
@@ -69,9 +69,8 @@ describe('the package, installed from its tarball', () => {
     const pages = linksOf('llms.txt');
     expect(pages).toContain('docs/guides/unique-jobs.md');
     expect(files).toEqual(expect.arrayContaining(pages));
-    const sourceFile = /^test\/|\.spec\.ts$|^libs\/.*\.(ts|json)$/;
     const links = files.filter((file) => file.endsWith('.md')).flatMap((page) => linksOf(page).map((target) => ({ page, target })));
-    expect(links.filter(({ target }) => !existsSync(join(app.orchd, target)) && !sourceFile.test(target))).toEqual([]);
+    expect(links.filter(({ target }) => !existsSync(join(app.orchd, target)))).toEqual([]);
   });
 
   it('declares the dependencies of its modules, with the same versions', () => {
