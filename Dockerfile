@@ -27,6 +27,7 @@ COPY --from=build /orchd/apps/loadgen/dist apps/loadgen/dist
 FROM ${NODE_IMAGE}
 ENV NODE_ENV=production
 COPY --from=production /orchd /orchd
+RUN ln -s /orchd/dist/service/main.js /usr/local/bin/orchd
 # A new volume inherits the owner and mode of its mount point. Mount handler modules with `docker run -v ./handlers:/handlers:ro`.
 RUN install -d -o node -g node -m 0700 /data && install -d /handlers
 # A numeric user lets Kubernetes verify that the container does not run as root.

@@ -1,12 +1,14 @@
 # Two services on one Redis:  docker compose up -d --build
 # Put load on both of them:   docker compose run --rm loadgen --jobs 5000
-# One service on the WAL:     docker compose up -d --build wal
-# One service on PostgreSQL:  docker compose up -d --build orchd-postgres
+# Use the command line:       docker compose exec orchd-1 orchd top
+# One service on the WAL:     docker compose --profile '*' down && docker compose up -d --build wal
+# One service on PostgreSQL:  docker compose --profile '*' down && docker compose up -d --build orchd-postgres
+# Stop everything:            docker compose --profile '*' down
 #
+# The three stacks publish the same port, so only one can run at a time. Each keeps its jobs in its own volume, which `down -v` deletes.
 # The published port is reachable only from this machine. If ORCHD_API_TOKEN is set, requests must include that token.
 
 x-orchd: &orchd
-  build: .
   image: orchd
   # Reaps the orphaned child processes of handlers.
   init: true
@@ -33,10 +35,13 @@ x-on-redis: &on-redis
 services:
   orchd-1:
     <<: *on-redis
+    build: .
     ports: ['127.0.0.1:${ORCHD_PUBLISHED_PORT:-8080}:8080']
 
   orchd-2:
     <<: *on-redis
+    # This service uses the image that orchd-1 builds, because concurrent builds of one tag can fail.
+    pull_policy: never
 
   redis:
     image: redis:7-bookworm
@@ -61,6 +66,7 @@ services:
   loadgen:
     profiles: [loadgen]
     image: orchd
+    pull_policy: never
     entrypoint: [node, /orchd/apps/loadgen/dist/main.js, --url, 'http://orchd-1:8080', --url, 'http://orchd-2:8080']
     command: [--jobs, '2000', --work-ms, '20', --fail-prob, '0.2', --hang-prob, '0.01']
     depends_on:
@@ -73,6 +79,7 @@ services:
 
   wal:
     <<: *orchd
+    build: .
     profiles: [wal]
     environment: { ORCHD_STORAGE: wal, ORCHD_API_TOKEN }
     ports: ['127.0.0.1:${ORCHD_PUBLISHED_PORT:-8080}:8080']
@@ -81,6 +88,7 @@ services:
 
   orchd-postgres:
     <<: *orchd
+    build: .
     profiles: [postgres]
     environment: { ORCHD_STORAGE: postgres, ORCHD_POSTGRES_URL: 'postgres://orchd@postgres', ORCHD_API_TOKEN }
     depends_on:

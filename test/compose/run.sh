@@ -17,7 +17,7 @@ clean_up() { "${compose[@]}" --profile wal --profile loadgen down -v --remove-or
 trap clean_up EXIT
 say() { printf '\n== %s\n' "$*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
-container() { "${compose[@]}" ps -q "$1"; }
+container() { "${compose[@]}" ps -a -q "$1"; }
 # Polls until the command succeeds.
 until_true() {
   local what=$1; shift
@@ -55,6 +55,7 @@ say 'two orchd on one Redis'
 for service in orchd-1 orchd-2; do until_true "$service healthy" healthy "$service"; done
 "${compose[@]}" ps
 docker port "$(container redis)" | grep . && fail 'Redis is published'
+"${compose[@]}" exec -T orchd-1 orchd top || fail 'the command line in the container'
 curl -s "$url/stats" | grep -o '"storage":{[^}]*}'
 
 say 'one of them is killed under load: the other finishes all of it'
