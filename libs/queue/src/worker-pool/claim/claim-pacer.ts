@@ -44,7 +44,8 @@ export class ClaimPacer {
   #foundOtherTypes = false;
   #endOfTurn: NodeJS.Immediate | null = null;
   #failures = 0;
-  #hasWarned = false;
+  /** When the last claim failed, in monotonic ms. It is null once the recovery has been logged. */
+  #failedAtMs: number | null = null;
   #cancelBackoff: (() => void) | null = null;
   #cancelOtherTypes: (() => void) | null = null;
 
@@ -93,8 +94,11 @@ export class ClaimPacer {
     if (waitMs === 0) this.#foundOtherTypes = jobs > 0;
     // A storage that does not support long polls must not be polled in a tight loop.
     if (jobs === 0 && !signal.aborted && this.settings.clock.monoMs() - sentAtMs < waitMs / 2) return this.#backOff();
-    if (this.#hasWarned) this.settings.log.warn(`claims from queue '${this.queue}' are succeeding again`);
-    this.#hasWarned = false;
+    // A long poll from before the failure can expire without reaching the storage again.
+    if (this.#failedAtMs !== null && (jobs > 0 || sentAtMs >= this.#failedAtMs)) {
+      this.settings.log.warn(`claims from queue '${this.queue}' are succeeding again`);
+      this.#failedAtMs = null;
+    }
     this.#failures = 0;
     this.wake();
   }
@@ -103,8 +107,8 @@ export class ClaimPacer {
     this.#requested -= limit;
     this.#openClaims--;
     if (signal.aborted) return this.wake();
-    if (!this.#hasWarned) this.settings.log.warn(`cannot claim from queue '${this.queue}', trying again: ${inWords(error)}`);
-    this.#hasWarned = true;
+    if (this.#failedAtMs === null) this.settings.log.warn(`cannot claim from queue '${this.queue}', trying again: ${inWords(error)}`);
+    this.#failedAtMs = this.settings.clock.monoMs();
     this.#backOff();
   }
 
