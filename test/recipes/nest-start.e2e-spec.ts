@@ -2,10 +2,10 @@ import { afterEach, expect, it } from '@jest/globals';
 import * as common from '@nestjs/common';
 import * as core from '@nestjs/core';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import * as api from '@orchd/api';
-import * as health from '@orchd/health';
-import * as queue from '@orchd/queue';
-import { StorageModule } from '@orchd/storage';
+import * as api from 'orchd/api';
+import * as health from 'orchd/health';
+import * as queue from 'orchd/queue';
+import { StorageModule } from 'orchd/storage';
 import * as crypto from 'node:crypto';
 import { Guide } from '../harness/guide.js';
 
