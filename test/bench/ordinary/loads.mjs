@@ -6,7 +6,7 @@ import pg from 'pg';
 
 const BATCH = 1000;
 const COUNTED = { waiting: 30_000, finished: 1000 };
-/** The workers' backlog is refilled before a slice could use it up. */
+/** The workers' backlog is refilled when it is low. A slice that still uses it up stops early. */
 const BACKLOG = { refill: 20_000, low: 8000 };
 const CALLERS = 32;
 const WORKERS = 16;
@@ -107,9 +107,10 @@ async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
   const closeGate = () => (gate = new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
   closeGate();
   let waiting = 0;
+  let onEmpty;
   const stopWorkers = await queue.work(workers, async () => {
     if (gate) await gate;
-    waiting--;
+    if (--waiting === 0) onEmpty?.();
   });
   return {
     async slice(ms) {
@@ -121,10 +122,9 @@ async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
       }
       const [before, start] = [waiting, performance.now()];
       openGate();
-      await sleep(ms);
+      await Promise.race([sleep(ms), new Promise((resolve) => (onEmpty = resolve))]);
       closeGate();
       const slice = { calls: before - waiting, ms: performance.now() - start };
-      if (waiting <= 0) throw new Error('the backlog was too short');
       await sleep(REST_MS.afterSlice);
       return slice;
     },
