@@ -39,7 +39,7 @@ load() {
   docker kill -s KILL "$(container "$victim")" >/dev/null
   echo "killed -9: $victim, after $((now - before)) of $jobs jobs"
   [[ $comes_back == no ]] || docker start "$(container "$victim")" >/dev/null
-  wait "$loadgen" || { tail -5 "$out.err" >&2; fail "loadgen ended with $?"; }
+  wait "$loadgen" || fail "loadgen exited with $?: $(tail -5 "$out.err")"
   grep -h '^{' "$out"
   [[ $victim == redis ]] || grep -q '"requeued":[1-9]' "$out" || fail "$victim had no job when it was killed: raise JOBS"
 }

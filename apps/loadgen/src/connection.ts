@@ -1,6 +1,7 @@
 import { Client, type Dispatcher } from 'undici';
 import type { Answer } from './answer.js';
 import type { Target } from './options.js';
+import { sharedLookup } from './shared-lookup.js';
 
 export interface Request {
   readonly method: 'GET' | 'POST';
@@ -26,7 +27,7 @@ export class Connection {
 
   constructor(private readonly target: Target) {
     this.authorization = target.token === undefined ? [] : ['authorization', `Bearer ${target.token}`];
-    this.client = new Client(target.origin, { pipelining: 1, connectTimeout: CONNECT_TIMEOUT_MS });
+    this.client = new Client(target.origin, { pipelining: 1, connectTimeout: CONNECT_TIMEOUT_MS, connect: { lookup: sharedLookup } });
   }
 
   /**
