@@ -27,7 +27,8 @@ describePostgres('examples/saas', () => {
   type User = Awaited<ReturnType<typeof signUp>>;
 
   async function signUp(email: string) {
-    const { headers } = await call(port, 'POST', '/signup', { json: { email } });
+    const { status, headers, body } = await call(port, 'POST', '/signup', { json: { email } });
+    if (status !== 201) throw new Error(`the sign-up returned ${status} ${JSON.stringify(body)}\n${output.web.slice(-3000)}`);
     const cookie = headers['set-cookie']![0]!.split(';')[0]!;
     const [{ id }] = (await server.do(`SELECT id FROM users WHERE email = '${email}'`)) as [{ id: string }];
     const send = <T>(method: string, path: string, json?: unknown) => call<T>(port, method, path, { json, headers: { cookie } });

@@ -4,7 +4,7 @@ export { C_COMPILER } from './compile-shim.js';
 export { command, describeWith, ROOT } from './describe-with.js';
 export { DiskShim } from './disk-shim.js';
 export { eventually } from './eventually.js';
-export { freePort } from './free-port.js';
+export { freePort } from '../../libs/storage/src/free-port.fixture.js';
 export { call, type Answer } from './http-call.js';
 export { unexplained, violations } from './invariants.js';
 export { JobClient } from './job-client.js';

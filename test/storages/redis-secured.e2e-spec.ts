@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { Certificates, SERVER_NAME } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
-import { freePort, RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
+import { freePort } from '../../libs/storage/src/free-port.fixture.js';
+import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { command, describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
 

@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { chownSync, existsSync, readdirSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { freemem, tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import { freePort } from '../../free-port.fixture.js';
 
 /** Debian installs the programs outside the PATH, in one directory per version. Set ORCHD_TEST_POSTGRES to use another directory. */
 const DEBIAN = '/usr/lib/postgresql';
@@ -163,12 +163,4 @@ async function ownFolder(): Promise<string> {
   const { uid, gid } = postgresUser();
   if (uid !== undefined) chownSync(dir, uid, gid!);
   return dir;
-}
-
-export async function freePort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const { port } = probe.address() as AddressInfo;
-  await new Promise((resolve) => probe.close(resolve));
-  return port;
 }

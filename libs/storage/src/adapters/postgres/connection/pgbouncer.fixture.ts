@@ -4,7 +4,8 @@ import { chownSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, postgresUser, type PostgresServer } from '../postgres-server.fixture.js';
+import { freePort } from '../../../free-port.fixture.js';
+import { postgresUser, type PostgresServer } from '../postgres-server.fixture.js';
 
 export const hasPgBouncer = spawnSync('pgbouncer', ['--version']).error === undefined;
 

@@ -1,7 +1,8 @@
 import pg from 'pg';
 import { InvalidArgumentError } from '../../../contract/index.js';
 import { createStorage } from '../../../storage.factory.js';
-import { describePostgres, freePort, PostgresServer } from '../postgres-server.fixture.js';
+import { freePort } from '../../../free-port.fixture.js';
+import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { migrateSchema } from '../schema/migrations.js';
 import { SCHEMA_VERSION } from '../schema/schema.sql.js';
