@@ -103,7 +103,7 @@ describePostgres('docs/getting-started/from-pg-boss.md', () => {
     const [finished, active] = [await boss.send('mail', data), await boss.send('mail', data)];
     await boss.fetch('mail', { batchSize: 2 });
     await boss.complete('mail', finished!);
-    const today = Date.now() - (Date.now() % DAY_MS);
+    const today = Math.floor(Date.now() / DAY_MS) * DAY_MS;
     const later = today + 30 * DAY_MS;
     const [waiting, delayed] = [await boss.send('mail', data), await boss.send('mail', data, { startAfter: new Date(later) })];
     for (const [key, day] of Object.entries({ missed: new Date(today), future: new Date(later) }))
