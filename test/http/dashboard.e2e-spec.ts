@@ -362,7 +362,12 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
       end_at: Date.UTC(2110, 0),
     };
     // A request gets a 503 if it has to wait for another request's slow sync.
-    const put = (name: string) => eventually(name, async () => (await service.call('PUT', `/schedules/${name}`, { json })).status < 300);
+    const put = (name: string) =>
+      eventually(name, async () => {
+        const { status } = await service.call('PUT', `/schedules/${name}`, { json });
+        expect([200, 201, 503]).toContain(status);
+        return status !== 503;
+      });
     await Promise.all(Array.from({ length: 200 }, (_, i) => put(`a.${i}`)));
     expect(await service.call('PUT', '/schedules/user:1', { json: { ...json, ...options } })).toMatchObject({ status: 201 });
     const { page } = await open(`${service.url}/dashboard#/schedules`);
