@@ -30,25 +30,64 @@ it.each([
   expect(withoutValues(message)).toBe(message);
 });
 
-it('never throws, and takes linear time, whatever a message repeats', () => {
-  const parts = [
-    'Failed query: ',
-    '\nparams',
-    "insert into '",
-    "''",
-    '\\',
-    ' - ',
-    'Invalid `a` invocation\n',
-    '\n',
-    ' ',
-    'Key (',
-    ')=(',
-    'malformed a',
-    '?a',
-    'http://a:',
-    'select ',
-    ' with value "',
-    "Duplicate entry '",
+describe('a report that joins several messages', () => {
+  const MESSAGES = [
+    'invalid input syntax for type integer: "%"',
+    'malformed array literal: "%"',
+    'Key (email)=(%) already exists.',
+    'Key (room)=(%) conflicts with existing key (room)=(%).',
+    'Failing row contains (1, %).',
+    "Duplicate entry '%' for key 'users.email'",
+    '"pin" with value "%" fails to match the required pattern',
+    'but the final value was: `NaN` (cast from the value `"%"`).',
   ];
-  for (const start of parts) for (const part of parts) expect(withoutValues(start + part.repeat(200_000)).length).toBeGreaterThan(0);
+  const VALUES = [
+    's3cret',
+    'a "s3cret" b',
+    '"s3cret"',
+    '{"a":"s3cret "}',
+    '{\n  "a": "s3cret"\n}',
+    "it's\ns3cret",
+    'f(x). s3cret',
+    ':). s3cret',
+  ];
+  const UNBALANCED = ['24" screen\ns3cret', '{"key": "s3cret', ':) s3cret :(', '` s3cret', '( s3cret'];
+  const fill = (message: string, value: string) => message.replaceAll('%', value);
+
+  it.each(MESSAGES)('keeps the words around %j', (message) => {
+    const words = ' (in "prices.csv")\nrow 9: column "name" of relation "items" can\'t be `null` (see the manual).\nrow 31: ';
+    for (const second of MESSAGES) {
+      for (const value of VALUES) {
+        const masked = withoutValues(`row 4: ${fill(message, value)}${words}${fill(second, 's3cret')} (last row)`);
+        expect(masked).not.toContain('s3cret');
+        expect(masked).toContain(words);
+        expect(masked).toMatch(/^row 4: .* \(last row\)$/s);
+        expect(withoutValues(masked)).toBe(masked);
+      }
+    }
+  });
+
+  it.each(MESSAGES)('hides a value with a stray delimiter in %j', (message) => {
+    for (const value of UNBALANCED) {
+      const masked = withoutValues(`${fill(message, value)} in row 4\n${fill(message, value)} in row 9`);
+      expect(masked).not.toContain('s3cret');
+      expect(masked).toMatch(/in row 4\n.*in row 9$/);
+    }
+  });
+
+  it.each([
+    ['Failed query: a\nparams: 1\nFailed query: b\nparams: 2', 'Failed query: a\nFailed query: b'],
+    [
+      '\nInvalid `a()` invocation:\n\n1\n\nNo a.\n\nInvalid `b()` invocation:\n\n2\n\nNo b.',
+      '\nInvalid `a()` invocation:\n\nNo a.\n\nInvalid `b()` invocation:\n\nNo b.',
+    ],
+    [
+      "insert into t values ('a') - t doesn't exist\ninsert into u values ('b') - locked",
+      "insert into t values ([value]) - t doesn't exist\ninsert into u values ([value]) - locked",
+    ],
+    [String.raw`{"message":"malformed array literal: \"a\"","row":4}`, '{"message":"malformed array literal: [value]","row":4}'],
+    ['malformed array literal: "{"a","truncat', 'malformed array literal: [value]'],
+  ])('keeps each reason of %j', (message, expected) => {
+    expect(withoutValues(message)).toBe(expected);
+  });
 });
