@@ -165,8 +165,8 @@ export interface ContextPort {
   onStepFailed?: StepFailureListener;
   /** Returns a function that cancels the timer. */
   setTimer(ms: number, onDue: () => void): () => void;
-  /** Call this when the application's code is about to receive an abort signal, after which it may stop early. */
-  readsSignal(): void;
+  /** A thread or a process does not report this, because the pool can stop it in any case. */
+  onSignalRead?(): void;
   heartbeat(): void;
   reportProgress(percent: number, note?: string): void;
   log(line: string): void;
@@ -193,8 +193,8 @@ class ShutdownBegun extends Error {
 
 /** The abort signals of a delivery. They are created on first use, because they are expensive and most handlers ignore them. */
 export class DeliverySignals {
-  /** How often the application's code has received a signal that stops it. */
-  reads = 0;
+  /** How often the application has read a signal outside any step. Such a read counts for all steps that are running. */
+  readsOutsideSteps = 0;
   #ended: AbortController | null = null;
   #shutdown: AbortController | null = null;
   #steps: AbortController | null = null;

@@ -7,6 +7,7 @@ import { WARN_ONCE, withSchemas } from '../handler/with-schemas.js';
 import type { Job } from '../job/job.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
+import { noteSignalRead } from './scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
 
@@ -67,7 +68,7 @@ export class DeliveryContext implements WorkflowContext {
   }
 
   get signal(): AbortSignal {
-    this.#port.readsSignal();
+    noteSignalRead(this.#port);
     return this.#port.signals.signal;
   }
 

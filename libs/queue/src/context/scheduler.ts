@@ -9,7 +9,11 @@ import { ShapeWarnings } from './shape-warnings.js';
 
 /** The step whose function is running in the current async context. */
 export interface StepFrame {
+  readonly port: ContextPort;
+  readonly outer: StepFrame | undefined;
   isRunning: boolean;
+  /** Whether this step, or one inside it, has read a signal. */
+  hasReadSignal?: boolean;
   /** How many steps enclose this one. */
   readonly depth: number;
   /** Set if this step, or one that encloses it, has its own attempts. It collects the names of the steps inside the attempt. */
@@ -97,7 +101,14 @@ export class Scheduler {
     const outer = runningStep();
     const gate = outer ? null : (this.#gate ?? this.#stopping);
     if (gate) return handled(gate.then(() => this.track(work)));
-    const step = { isRunning: true, depth: outer ? outer.depth + 1 : 0, innerNames: outer?.innerNames, beforeSave: [] };
+    const step = {
+      port: this.port,
+      outer,
+      isRunning: true,
+      depth: outer ? outer.depth + 1 : 0,
+      innerNames: outer?.innerNames,
+      beforeSave: [],
+    };
     runningInProcess++;
     const running = currentStep.run(step, work);
     const forget = (): void => {
@@ -180,6 +191,19 @@ export class Scheduler {
 export function runningStep(): StepFrame | undefined {
   const step = currentStep.getStore();
   return step?.isRunning ? step : undefined;
+}
+
+/**
+ * Call this when the application's code is about to receive an abort signal, after which it may stop early (R8).
+ *
+ * @param owner the step whose own signal is read
+ */
+export function noteSignalRead(port: ContextPort, owner?: StepFrame): void {
+  // A callback of a shared pool can run in the async context of another job's step.
+  const readers = [owner, runningStep()].filter((step) => step?.isRunning && step.port === port);
+  if (readers.length === 0) port.signals.readsOutsideSteps++;
+  for (const reader of readers) for (let step = reader; step?.port === port; step = step.outer) step.hasReadSignal = true;
+  port.onSignalRead?.();
 }
 
 /** Keeps a rejection that the handler does not await from terminating the process. */

@@ -9,6 +9,7 @@ import { checkStepOptions, mergeStepOptions, type StepOptions } from '../handler
 import type { Job } from '../job/job.js';
 import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from './context-port.js';
 import type { Call } from './pause-order.js';
+import { noteSignalRead, type StepFrame } from './scheduler.js';
 
 export type StepFunction = (step: StepAttempt) => unknown;
 
@@ -117,10 +118,10 @@ const SIGNAL_PROPERTY: PropertyDescriptor = {
   },
 };
 
-/** Completes the argument of a step's function. The port learns when the function reads the signal, because it may then stop early (R8). */
-export function withSignal(step: Omit<StepAttempt, 'signal'>, signal: AbortSignal, port: ContextPort): StepAttempt {
+/** Completes the argument of a step's function. A read of the signal is recorded, because the function may then stop early (R8). */
+export function withSignal(step: Omit<StepAttempt, 'signal'>, signal: AbortSignal, frame: StepFrame): StepAttempt {
   const read = (): AbortSignal => {
-    port.readsSignal();
+    noteSignalRead(frame.port, frame);
     return signal;
   };
   Object.defineProperty(step, READ_SIGNAL, { value: read });

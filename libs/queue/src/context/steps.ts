@@ -142,12 +142,13 @@ export class Steps {
   async #execute(call: StepCall, attempt: number): Promise<AttemptOutcome> {
     const { name, options: { timeoutMs = 0 } = {} } = call;
     const { port, log } = this;
-    const { beforeSave } = runningStep()!;
-    const { reads } = port.signals;
+    const frame = runningStep()!;
+    const { readsOutsideSteps } = port.signals;
     const save = async (value: unknown, transaction?: AnyTransaction): Promise<string> => {
       // A step that listens may have returned early because of a cancellation, and a retry of the job would then skip its work.
-      if (port.signals.reads > reads && transaction === undefined) port.signals.forSteps.throwIfAborted();
-      for (const write of beforeSave.splice(0)) await write();
+      const listens = frame.hasReadSignal === true || port.signals.readsOutsideSteps > readsOutsideSteps;
+      if (listens && transaction === undefined) port.signals.forSteps.throwIfAborted();
+      for (const write of frame.beforeSave.splice(0)) await write();
       this.#reserveTurn(call);
       return log.save('step', name, value, transaction);
     };
@@ -156,7 +157,7 @@ export class Steps {
       port.signals.throwIfStopped(call.depth > 0);
       return await runAndSave(name, { save, reread: () => log.reread('step', name) }, (complete) =>
         withTimeout(port, timeoutMs, (signal) => {
-          const step = withSignal({ complete, attempt }, signal, port);
+          const step = withSignal({ complete, attempt }, signal, frame);
           return lastValue(call.run(step), step);
         }),
       );

@@ -86,6 +86,7 @@ export class Delivery implements ContextPort {
   /** It is null until the handler uses steps or waits. */
   steps: StepTimes | null = null;
   #state: DeliveryState = 'waiting';
+  #hasReadSignal = false;
   #startedAtMs: number | null = null;
   #heartbeatAtMs = Infinity;
   #deadlineMs = Infinity;
@@ -119,11 +120,11 @@ export class Delivery implements ContextPort {
 
   /** Whether orchd can stop the handler. Once it has tried to, the handler's result proves nothing. */
   get isStoppable(): boolean {
-    return this.signals.reads > 0 || this.handler.runIn !== 'inline';
+    return this.#hasReadSignal || this.handler.runIn !== 'inline';
   }
 
-  readsSignal(): void {
-    this.signals.reads++;
+  onSignalRead(): void {
+    this.#hasReadSignal = true;
     this.host.stopIfInDoubt(this);
   }
 

@@ -5,6 +5,7 @@ import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import type { Job } from '../../job/job.js';
 import { isCrashSuspect } from '../claim/crash-suspects.js';
 import type { HeldLoop } from '../queue-holds.js';
+import { noteSignalRead } from '../../context/scheduler.js';
 import type { Delivery } from '../delivery.js';
 import { recordStart } from '../expiry.js';
 import { POLICY } from '../policy.js';
@@ -146,7 +147,7 @@ export class BatchCollector {
       const jobs = members.map(({ job }) => job);
       const outcomes = await runBatch(this.handler, jobs, {
         get signal() {
-          for (const { delivery } of members) delivery.readsSignal();
+          for (const { delivery } of members) noteSignalRead(delivery);
           return signals.signal;
         },
         shutdown: signals.shutdown,

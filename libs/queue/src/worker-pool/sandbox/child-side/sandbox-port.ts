@@ -30,10 +30,6 @@ export class SandboxPort implements ContextPort {
     this.#reports = new ProgressBuffer(limits, (loss) => reportLoss(this, loss));
   }
 
-  readsSignal(): void {
-    this.signals.reads++;
-  }
-
   heartbeat(): void {
     if (this.#isFinished) return;
     const signal = this.parent.beat();
