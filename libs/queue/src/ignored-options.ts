@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, type TransactionOption } from '@orchd/storage/core';
+import type { OnOmission } from './job/json-text.js';
 import type { Log } from './logging/log.js';
 
 /** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
@@ -43,9 +44,14 @@ export class IgnoredOptions {
     }
   }
 
-  warn(message: string): void {
-    if (this.#warned.has(message) || this.#warned.size >= MAX_WARNINGS) return;
-    this.#warned.add(message);
+  /** Warns about the values that are left out of a payload or a signal. */
+  omissionsOf(subject: string): OnOmission {
+    return (warning, topic) => this.warn(`${subject}: ${warning}`, `${subject} ${topic}`);
+  }
+
+  warn(message: string, topic = message): void {
+    if (this.#warned.has(topic) || this.#warned.size >= MAX_WARNINGS) return;
+    this.#warned.add(topic);
     this.log.warn(message);
   }
 }

@@ -373,7 +373,7 @@ export class QueueService {
     name: Signal,
     ...[value, options = {}]: SignalArguments<Signal>
   ): Promise<{ created: boolean }> {
-    return sendSignal(this.storage, id, name, value, options);
+    return sendSignal(this.storage, this.#ignored, id, name, value, options);
   }
 
   /**

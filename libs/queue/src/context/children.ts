@@ -4,6 +4,7 @@ import type { ChildOutcome, ChildOutcomes } from '../handler/durable-context.js'
 import { applyRules, rulesOf } from '../handler/payload-rules.js';
 import type { JobRequest } from '../job/job-request.js';
 import { countJobs, parseStored } from '../job/job.js';
+import type { OnOmission } from '../job/json-text.js';
 import type { SavedEntry, SavedList } from '../saved/saved-values.js';
 import type { ContextPort } from './context-port.js';
 import type { History } from './history.js';
@@ -14,7 +15,7 @@ const BATCH_JOBS = 1000;
 const BATCH_CHARACTERS = 4 * 1024 * 1024;
 
 /** Yields the JSON of the requests in batches, except for the first `skip` requests. */
-export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGenerator<string[]> {
+export async function* batchesOf(requests: ChildRequests, skip: number, omit?: OnOmission): AsyncGenerator<string[]> {
   if (typeof requests !== 'object' || requests === null || !(Symbol.iterator in requests || Symbol.asyncIterator in requests)) {
     throw invalidArgument('children', 'must be an iterable or async iterable of job requests');
   }
@@ -23,7 +24,7 @@ export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGe
   for await (const request of requests) {
     if (++index < skip) continue;
     const path = `children[${index}]`;
-    let json = strictJson(request ?? null, path);
+    let json = strictJson(request ?? null, path, invalidArgument, omit);
     const jobs = countJobs(request);
     const prepared = request?.defaults || jobs > 1 ? await prepareTree(request, path) : request;
     if (prepared !== request) json = strictJson(prepared, path);

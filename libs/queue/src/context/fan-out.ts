@@ -4,7 +4,7 @@ import { outcomeOf } from '../handler/handler-outcome.js';
 import type { Job } from '../job/job.js';
 import { enqueuedKey } from '../saved/reserved.js';
 import type { SavedAttempts } from '../saved/step-format.js';
-import type { ContextPort, NoRoom, WaitState } from './context-port.js';
+import { warnOnce, type ContextPort, type NoRoom, type WaitState } from './context-port.js';
 import { batchesOf, countOf, type ChildRequests } from './children.js';
 import type { History } from './history.js';
 import type { Scheduler } from './scheduler.js';
@@ -56,7 +56,7 @@ export class FanOut {
     let count = resumeAt;
     let phase: 'reading' | 'saving' | 'adding' = 'reading';
     try {
-      for await (const batch of batchesOf(requests, resumeAt)) {
+      for await (const batch of batchesOf(requests, resumeAt, (warning, topic) => warnOnce(port, topic, warning))) {
         phase = 'saving';
         // Cancelling a tree must recognize the children of a clean-up, in order to spare them.
         if (count > resumeAt || log.inCleanUp) await log.save('children', name, log.stamped<WaitState>({ count }));

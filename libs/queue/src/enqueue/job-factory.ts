@@ -85,6 +85,11 @@ export class JobFactory {
     return derived?.key === current.key ? next : undefined;
   }
 
+  /** Serializes a new payload for a stored job. */
+  replacementText(payload: unknown): string {
+    return payloadText(payload, 'payload', this.ignored.omissionsOf('a changed job'));
+  }
+
   /** Warns if a request has no group, although its type has a limit or a rate for groups. */
   warnIfUngrouped({ type, group, defaults }: JobRequest): void {
     if (group !== undefined) return;
@@ -99,7 +104,8 @@ export class JobFactory {
     // `defineJob` has checked the defaults that come straight from it.
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
-    const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs);
+    const omit = this.ignored.omissionsOf(`a '${String(request.type)}' job`);
+    const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs, omit);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
     if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
     this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);

@@ -1,5 +1,5 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
-import { jsonText } from '../job/json-text.js';
+import { jsonText, type OnOmission } from '../job/json-text.js';
 import type { SavedFailure, StoredKind } from '../saved/step-format.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 
@@ -19,11 +19,11 @@ export function fatal(error: Error, isDeliberate = false): Error {
 }
 
 /** Serializes a value, with an empty string for `undefined`. Throws the error that `fail` creates for a value that JSON would change. */
-export function strictJson(value: unknown, field: string, fail = invalidArgument): string {
+export function strictJson(value: unknown, field: string, fail = invalidArgument, omit?: OnOmission): string {
   const reject = (path: string, found: string): never => {
     throw fail(path, `must be a JSON value, not ${found}`);
   };
-  return jsonText(value, field, reject) ?? '';
+  return jsonText(value, field, reject, omit) ?? '';
 }
 
 /** Builds the error that a handler receives for a saved failure. */

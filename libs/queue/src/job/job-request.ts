@@ -2,7 +2,7 @@ import { InvalidArgumentError } from '@orchd/storage/core';
 import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage/core';
 import { hash } from 'node:crypto';
 import { timestampMs, type Instant } from './instant.js';
-import { jsonText } from './json-text.js';
+import { jsonText, type OnOmission } from './json-text.js';
 
 /** A job to enqueue. Only `type` is required. An invalid or unknown field is rejected with `invalid_argument`. */
 export interface JobRequest<P = unknown> {
@@ -121,11 +121,11 @@ type PlainField = Exclude<keyof JobRequest, (typeof COMPOSITION_FIELDS)[number] 
 type ResolvedJob = { -readonly [Field in PlainField | 'fingerprint']: Field extends keyof NewJob ? NewJob[Field] : never };
 
 /** The list of plain job options: each line gives an option its default and its stored form. The storage checks the ranges. */
-function resolve(request: JobRequest, handler: RequestDefaults, defaults: JobDefaults): ResolvedJob {
+function resolve(request: JobRequest, handler: RequestDefaults, defaults: JobDefaults, omit?: OnOmission): ResolvedJob {
   return {
     id: request.id,
     type: request.type,
-    payload: payloadText(request.payload),
+    payload: payloadText(request.payload, 'payload', omit),
     queue: request.queue ?? handler.queue ?? defaults.queue,
     priority: request.priority ?? handler.priority ?? defaults.priority,
     // A delay is often computed from a date or a random factor.
@@ -151,11 +151,11 @@ const REQUEST_FIELDS = new Set([
 ]);
 
 /** @param sentAs the request as its sender wrote it. Its fingerprint decides whether a reused id or key is the same request (R11). */
-export function toNewJob(request: JobRequest, handler: RequestDefaults, defaults: JobDefaults, sentAs: unknown): NewJob {
+export function toNewJob(request: JobRequest, handler: RequestDefaults, defaults: JobDefaults, sentAs: unknown, omit?: OnOmission): NewJob {
   for (const name in request)
     if (!REQUEST_FIELDS.has(name)) throw new InvalidArgumentError(name, `is not a job option${adviceFor(request)}`);
   if (request.type === undefined) throw new InvalidArgumentError('type', 'is missing');
-  const job = resolve(request, handler, defaults);
+  const job = resolve(request, handler, defaults, omit);
   // `JobBatch` computes the fingerprint of a parent.
   if (!request.children?.length) job.fingerprint = requestFingerprint(request, sentAs);
   return job;
@@ -187,13 +187,13 @@ function comparedPart(sentAs: unknown, { meta, group, children }: JobRequest): u
 }
 
 /** Serializes a payload. Throws `invalid_argument` with a path such as `payload.items[3].at` for a value that JSON would change. */
-export function payloadText(payload: unknown, field = 'payload'): string {
-  return jsonText(payload, field, rejectValue) ?? 'null';
+export function payloadText(payload: unknown, field = 'payload', omit?: OnOmission): string {
+  return jsonText(payload, field, rejectValue, omit) ?? 'null';
 }
 
 /** Like `payloadText`, but a signal can have no value, which is stored as an empty string. */
-export function signalText(value: unknown): string {
-  return jsonText(value, 'value', rejectValue) ?? '';
+export function signalText(value: unknown, omit: OnOmission): string {
+  return jsonText(value, 'value', rejectValue, omit) ?? '';
 }
 
 function rejectValue(path: string, found: string): never {

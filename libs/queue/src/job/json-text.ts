@@ -1,5 +1,5 @@
 import { isBoxedPrimitive, isDataView, isDate, isMap, isNativeError, isSet } from 'node:util/types';
-import { hasListeners, isConnection, isRequestOptions, isResponse, responseData } from './library-objects.js';
+import { hasListeners, isConnection, isPlain, isRequestOptions, isResponse, responseData } from './library-objects.js';
 
 /** These two are captured before a handler can replace them. */
 export const parse = JSON.parse.bind(JSON);
@@ -24,13 +24,22 @@ const TOO_MANY_REPEATS = new Error('too many repeats');
 /** Receives the path and description of a value that JSON cannot represent. If it does not throw, the value becomes null. */
 type OnLoss = (path: string, found: string) => void;
 
+/** Receives a warning about a value that is left out because it may hold credentials. All items of a list share their `topic`. */
+export type OnOmission = (warning: string, topic: string) => void;
+
+const OMISSIONS = {
+  response: 'is stored without its request and its URL, because it looks like an HTTP response',
+  connection: 'is stored as null, because it looks like a stream or a connection',
+};
+
 /**
- * Like `JSON.stringify`, but reports to `lose` every value that would be silently changed. It leaves out the request of an HTTP response, and
- * its time and memory are proportional to the number of objects, however they refer to each other.
+ * Like `JSON.stringify`, but reports to `lose` every value that would be silently changed. It leaves out idle connections and the request
+ * of an HTTP response, and reports them to `omit`. Its time and memory are proportional to the number of objects, however they
+ * refer to each other.
  */
-export function jsonText(value: unknown, root: string, lose: OnLoss): string | undefined {
+export function jsonText(value: unknown, root: string, lose: OnLoss, omit?: OnOmission): string | undefined {
   // Copying finds the location of a bad value, but is several times slower.
-  return stringify(roomAfter(value, MAX_LENGTH, MAX_DEPTH) >= 0 ? value : copyOf(value, root, lose));
+  return stringify(roomAfter(value, MAX_LENGTH, MAX_DEPTH) >= 0 ? value : copyOf(value, root, lose, omit));
 }
 
 /** Subtracts the size of a value from `room`. The result is negative if `JSON.stringify` might not preserve the whole value. Never throws. */
@@ -76,7 +85,7 @@ interface Copy {
 }
 
 /** Builds what `JSON.stringify` would write, as plain objects. */
-function copyOf(value: unknown, root: string, lose: OnLoss): unknown {
+function copyOf(value: unknown, root: string, lose: OnLoss, omit?: OnOmission): unknown {
   const reported = new Set<string>();
   const loseOnce: OnLoss = (path, found) => {
     // A copy that starts again meets the same values again.
@@ -86,7 +95,7 @@ function copyOf(value: unknown, root: string, lose: OnLoss): unknown {
   };
   for (const depth of REPEATS.depths) {
     try {
-      return new Copier(depth, loseOnce).copy({ '': value }, '', root).value;
+      return new Copier(depth, loseOnce, omit).copy({ '': value }, '', root).value;
     } catch (error) {
       if (error !== TOO_MANY_REPEATS) throw error;
     }
@@ -105,12 +114,14 @@ class Copier {
   constructor(
     private readonly repeatDepth: number,
     private readonly lose: OnLoss,
+    private readonly omit?: OnOmission,
   ) {}
 
   copy(holder: object, name: string, path: string): Copy {
     const read = memberOf(holder, name);
     if ('found' in read) return this.#lost(path, read.found, false);
-    const { original, value, names } = read;
+    const { original, value, names, omission } = read;
+    if (omission) this.omit?.(`${path} ${omission}. Pass only the fields that the job needs`, path.replace(/\[.*\]/, ''));
     if (names === null) return primitive(value);
     const depth = this.#parents.size;
     if (this.#parents.has(original)) return this.#lost(path, 'an object that contains itself', true);
@@ -156,13 +167,23 @@ function primitive(value: unknown): Copy {
   return { value, length: typeof value === 'string' ? value.length + 2 : 1, repeatedLength: 0, levels: 0, isCut: false };
 }
 
-/** Returns a member as JSON sees it, with the names of its own members, or describes why JSON cannot represent it. */
-function memberOf(holder: object, name: string): { original?: unknown; value: unknown; names: string[] | null } | { found: string } {
+interface Member {
+  readonly original?: unknown;
+  readonly value: unknown;
+  /** The names of its own members, or null for a primitive. */
+  readonly names: string[] | null;
+  readonly omission?: string;
+}
+
+/** Returns a member as JSON sees it, or describes why JSON cannot represent it. */
+function memberOf(holder: object, name: string): Member | { found: string } {
   try {
     const original = (holder as Members)[name];
-    let value = isResponse(original) ? responseData(original) : original;
+    const omission = isResponse(original) ? OMISSIONS.response : undefined;
+    let value = omission ? responseData(original as Members) : original;
     // Programs return unread streams from steps, such as the body of undici's response, and a loss would fail the step.
-    if (isConnection(value)) return hasListeners(value) ? { found: 'a stream or a connection' } : { value: null, names: null };
+    if (isConnection(value))
+      return hasListeners(value) ? { found: 'a stream or a connection' } : { value: null, names: null, omission: OMISSIONS.connection };
     if (isDate(value) && Number.isNaN(value.getTime())) return { found: 'an invalid Date' };
     // Primitives are checked too, because applications add `toJSON` to BigInt.
     const toJSON = value != null && typeof value !== 'function' ? (value as { toJSON?: unknown }).toJSON : undefined;
@@ -178,7 +199,7 @@ function memberOf(holder: object, name: string): { original?: unknown; value: un
     const isOpaque =
       [isNativeError, isMap, isSet, isDataView].some((is) => is(value)) ||
       (names.length === 0 && tag !== 'Object' && tag !== 'Array' && !ArrayBuffer.isView(value));
-    return isOpaque ? { found: `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}` } : { original, value, names };
+    return isOpaque ? { found: `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}` } : { original, value, names, omission };
   } catch (error) {
     return { found: `a value that cannot be read (${error instanceof Error ? error.message : 'it threw'})` };
   }
@@ -206,12 +227,6 @@ export function containsDate(value: unknown): boolean {
 
 function describe(value: unknown): string {
   return typeof value === 'number' ? String(value) : `a ${typeof value === 'bigint' ? 'BigInt' : typeof value}`;
-}
-
-/** This also works for objects from another realm. */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function tagOf(value: object): string {

@@ -1,5 +1,6 @@
 // HTTP clients return objects that refer to their request, and through a connection pool to every other request of the process. These
-// functions recognize such objects by their shape, because a thread cannot import the libraries. Any of them can throw for a hostile object.
+// functions recognize such objects by their shape, because a thread cannot import the libraries.
+import { Stream } from 'node:stream';
 
 type Members = Readonly<Record<string, unknown>>;
 
@@ -13,7 +14,8 @@ const STATUS_AND_HEADERS = ['status', 'statusCode', 'headers'];
 
 /** Whether the object is a stream, a socket, a request in flight, an agent, or a database's client or pool. */
 export function isConnection(value: unknown): boolean {
-  return hasMethod(value, 'on') && CONNECTION_METHODS.some((name) => hasMethod(value, name));
+  if (!hasMethod(value, 'on') || !hasMethod(value, 'emit') || isRecord(value)) return false;
+  return CONNECTION_METHODS.some((name) => hasMethod(value, name));
 }
 
 /** Whether anything listens to an emitter. */
@@ -23,13 +25,28 @@ export function hasListeners(emitter: unknown): boolean {
 
 /** A client's options have functions next to the headers, unlike a request that an application has recorded as data. */
 export function isRequestOptions(value: unknown): boolean {
-  if (!isObject(value) || !isObject(value.headers) || (value.method ?? value.url) === undefined) return false;
-  return Object.values(value).some((member) => typeof (Array.isArray(member) ? member[0] : member) === 'function');
+  if (!isObject(peek(value, 'headers')) || (peek(value, 'method') ?? peek(value, 'url')) === undefined) return false;
+  return Object.values(value as Members).some((member) => typeof (Array.isArray(member) ? member[0] : member) === 'function');
 }
 
+/** An error of axios has `toJSON`, but its JSON still contains the request. */
 export function isResponse(value: unknown): value is Members {
-  if (!isObject(value) || !REQUEST_NAMES.some((name) => isConnection(value[name]) || isRequestOptions(value[name]))) return false;
-  return typeof (value.status ?? value.statusCode) === 'number';
+  return hasRequestAndStatus(value) && (!isRecord(value) || hasRequestAndStatus((value as { toJSON(): unknown }).toJSON()));
+}
+
+function hasRequestAndStatus(value: unknown): boolean {
+  // An inherited getter is not read, because it may load a relation from the database.
+  if (!isObject(value) || !REQUEST_NAMES.some((name) => Object.hasOwn(value, name) && isRequest(peek(value, name)))) return false;
+  return typeof (peek(value, 'status') ?? peek(value, 'statusCode')) === 'number';
+}
+
+function isRequest(value: unknown): boolean {
+  return isConnection(value) || (isObject(value) && isPlain(value) && !isRecord(value) && isRequestOptions(value));
+}
+
+/** An object that defines its own JSON is data, whatever methods it has. Streams are not, because superagent's JSON has the request's headers. */
+function isRecord(value: unknown): boolean {
+  return hasMethod(value, 'toJSON') && !(value instanceof Stream);
 }
 
 /** Returns the status, the headers, the body and other data of a response, without its request and its connection. */
@@ -44,10 +61,25 @@ export function responseData(response: Members): Members {
   return Object.fromEntries(entries) as Members;
 }
 
+/** This also works for objects from another realm. */
+export function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
 function isObject(value: unknown): value is Members {
   return typeof value === 'object' && value !== null;
 }
 
 function hasMethod(value: unknown, name: string): boolean {
-  return isObject(value) && typeof value[name] === 'function';
+  return typeof peek(value, name) === 'function';
+}
+
+/** A getter or a strict proxy can throw for a name that JSON would never read. */
+function peek(value: unknown, name: string): unknown {
+  try {
+    return isObject(value) ? value[name] : undefined;
+  } catch {
+    return undefined;
+  }
 }

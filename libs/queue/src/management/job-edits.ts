@@ -2,7 +2,7 @@ import { InvalidArgumentError, type EnqueueOutcome, type JobRecord, type JobUpda
 import { checkOptions, checkUpdate, is } from '@orchd/storage/internal';
 import type { JobFactory } from '../enqueue/job-factory.js';
 import { timestampMs } from '../job/instant.js';
-import { payloadText, type JobRequest } from '../job/job-request.js';
+import type { JobRequest } from '../job/job-request.js';
 import { toJob, type Job } from '../job/job.js';
 import type { EnqueueChain } from '../middleware/chain.js';
 import { changeWait, getIfAllowed } from '../saved/wait-changes.js';
@@ -40,14 +40,16 @@ export class JobEdits {
         "must not change the job's group. Cancel the job, and start it over with the new payload, which repeats its finished steps",
       );
     }
-    return toJob(await this.middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
+    return toJob(
+      await this.middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: this.jobs.replacementText(final) })),
+    );
   }
 
   startOver(id: string, options: StartOverOptions): Promise<EnqueueOutcome> {
     const { payload, done } = checkOptions('startOver', options, { payload: is.anything, done: is.boolean });
     return startOver(this.storage, id, { payload, done }, async (job, write) => {
       const group = await this.jobs.checkReplacement(job, payload);
-      return this.middleware.update(this.storage, id, payload, (final) => write(final, group));
+      return this.middleware.update(this.storage, id, payload, (final) => write(this.jobs.replacementText(final), group));
     });
   }
 

@@ -2,7 +2,7 @@
 import { hasCode, LIMITS, OrchdError } from '@orchd/storage/core';
 import type { EnqueueOutcome, JobGroup, JobMeta, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { SCHEDULED_AT_ENTRY, scheduledAt } from '@orchd/storage/internal';
-import { fingerprintOf, payloadText } from '../job/job-request.js';
+import { fingerprintOf } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import { awaitedMark } from '../saved/reserved.js';
 import { assertCopyable } from '../saved/copyable.js';
@@ -16,8 +16,8 @@ export interface StartOverOptions {
   readonly done?: boolean | undefined;
 }
 
-/** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result and any new group. */
-type Prepare = (job: JobRecord, write: (payload: unknown, group?: JobGroup) => Promise<JobRecord>) => Promise<unknown>;
+/** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with its JSON and any new group. */
+type Prepare = (job: JobRecord, write: (text: string, group?: JobGroup) => Promise<JobRecord>) => Promise<unknown>;
 
 export async function startOver(
   storage: StorageAdapter,
@@ -31,8 +31,8 @@ export async function startOver(
   // The stored payload has already passed through the middleware, which would otherwise encrypt it a second time.
   if (payload === undefined) return enqueueCopy(storage, job, job.payload, fingerprintOf({}));
   let outcome: EnqueueOutcome | undefined;
-  await prepare(job, async (final, group = job.group) => {
-    outcome = await enqueueCopy(storage, { ...job, group }, payloadText(final), fingerprintOf({ payload }));
+  await prepare(job, async (text, group = job.group) => {
+    outcome = await enqueueCopy(storage, { ...job, group }, text, fingerprintOf({ payload }));
     return job;
   });
   return outcome!;
