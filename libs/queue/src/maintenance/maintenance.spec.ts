@@ -18,6 +18,23 @@ describe('Maintenance by a worker pool', () => {
     expect((await fixture.queue.stats()).requeued).toBe(207);
   });
 
+  it.each([
+    { leaseMs: 30_000, afterOpenMs: 3000 },
+    { leaseMs: 2000, afterOpenMs: 2000 },
+  ])('reaps with a grace of $afterOpenMs ms after opening if a lease lasts $leaseMs ms (R8)', async ({ leaseMs, afterOpenMs }) => {
+    fixture = await PoolFixture.create({ leaseMs });
+    fixture.storage.share();
+    const graces: unknown[] = [];
+    fixture.storage.reap = (_limit, grace) => {
+      graces.push(grace);
+      return Promise.resolve(0);
+    };
+    fixture.pool.start();
+    fixture.clock.advance(600);
+    await until(() => graces.length > 0, 'a reap');
+    expect(graces).toEqual([{ afterOpenMs }]);
+  });
+
   /** Advances the clock in small steps, and lets the calls of each step finish. */
   async function pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 100) {

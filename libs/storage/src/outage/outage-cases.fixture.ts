@@ -68,6 +68,20 @@ export function itWaitsForItsServer(setup: OutageSetup): void {
     expect(await adapter.get('running')).toMatchObject({ state: 'ready', requeues: 1, releases: 0 });
   });
 
+  it('spares a lease that expired during a restart, if a reap with a grace precedes its renewal (R8)', async () => {
+    const adapter = await setup.open({ outageWaitMs: 0 });
+    const grace = { afterOpenMs: 0 };
+    await adapter.enqueue([JOB]);
+    await adapter.reap(10, grace);
+    const [lease] = await adapter.claim({ queue: 'outage', limit: 1, owner: 'spec', leaseMs: SHORT_LEASE_MS });
+    await stopServerOf(adapter);
+    await setTimeout(3 * SHORT_LEASE_MS);
+    await setup.startServer();
+    while (!(await adapter.checkHealth()).writable) await setTimeout(10);
+    expect(await adapter.reap(10, grace)).toBe(0);
+    expect(await adapter.extend([{ lease: lease! }], FOR_EVER_MS)).toEqual(['held']);
+  });
+
   it('never executes a call that was rejected because the outage was too long or the storage was closed', async () => {
     const [impatient, closed] = [await setup.open({ outageWaitMs: 300 }), await setup.open({ outageWaitMs: FOR_EVER_MS })];
     await stopServerOf(impatient, closed);

@@ -281,6 +281,24 @@ describe('LeaseKeeper', () => {
       expect(fixture.logged.filter((line) => line.startsWith('cannot renew leases'))).toHaveLength(fault === 'fail' ? 1 : 0);
     });
 
+    it('counts a lease from when its renewal was sent, not from the answer', async () => {
+      await start({}, true);
+      await fixture.enqueue('job');
+      const { ctx } = await fixture.entry(1);
+      let second = 0;
+      const answers = new Map<number, (outcomes: 'held'[]) => void>();
+      fixture.storage.extend = () => new Promise((resolve) => answers.set(second, resolve));
+      while (!ctx.signal.aborted && second < 20) {
+        second++;
+        fixture.clock.advance(1000);
+        if (second === 7) answers.get(3)!(['held']);
+        await turns();
+      }
+      // The renewed lease may expire at second 12, and the signal fires one tick earlier.
+      expect(second).toBe(11);
+      expect(ctx.signal.reason).toMatchObject({ reason: 'lease_lost' });
+    });
+
     it('charges no attempt if a handler stops because its lease could not be extended, although the storage still has the lease', async () => {
       await start({}, true);
       const id = await fixture.enqueue('job', { maxAttempts: 1 });

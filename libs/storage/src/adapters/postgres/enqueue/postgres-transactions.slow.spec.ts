@@ -224,7 +224,15 @@ describePostgres("jobs in the application's transaction", () => {
   });
 
   it.each([
-    ['was given to another worker', async (job: JobRecord) => adapter.requeue(job, 'hung')],
+    ['was requeued', async (job: JobRecord) => adapter.requeue(job, 'hung')],
+    [
+      'was given to another worker',
+      async (job: JobRecord) => {
+        await adapter.requeue(job, 'hung');
+        const claimed = await adapter.claim({ queue: 'default', limit: 1, owner: 'other', leaseMs: 60_000, waitMs: 60_000 });
+        expect(claimed).toMatchObject([{ id: job.id }]);
+      },
+    ],
     ['is being cancelled', async (job: JobRecord) => adapter.cancel(job.id)],
   ])('do not complete if the job %s, and leave the transaction usable', async (_, happen) => {
     const job = await taken();

@@ -244,14 +244,24 @@ describe('a full copy-on-write disk', () => {
     expect((await machine.reopen()).records).toEqual(['before', 'ack', 'new']);
   });
 
-  it('leaves no complete batch behind from a write that only partly fit', async () => {
+  it('stores a batch with a settle exactly once after a write that only partly fit', async () => {
     const { machine, log } = await fullCopier();
     machine.disk.capacityBytes = machine.disk.usedBytes + 150;
     const outcomes = [log.append('small\n', 'enqueue'), log.append(RECORD, 'settle')].map((batch) => codeOf(batch.durable()));
-    await Promise.all(outcomes);
+    expect(await Promise.all(outcomes)).toEqual([undefined, undefined]);
     machine.disk.kill();
-    const told = ['small', RECORD.trim()].filter((_, n) => n === 1);
-    expect((await machine.copy().reopen()).records.slice(-1)).toEqual(told);
+    expect((await machine.copy().reopen()).records).toEqual(['before', 'small', RECORD.trim()]);
+  });
+
+  it('leaves no complete batch behind from a write that only partly fit', async () => {
+    const { machine, log } = await fullCopier();
+    machine.disk.capacityBytes = machine.disk.usedBytes + machine.disk.unsyncedBytes + 150;
+    // Only the first batch fits. Both are enqueues, because a settle would be written again and overwrite what was left.
+    const batches = [log.append('small\n', 'enqueue'), log.append(RECORD.repeat(5), 'enqueue')];
+    expect(batches[0]).not.toBe(batches[1]);
+    expect(await Promise.all(batches.map((batch) => codeOf(batch.durable())))).toEqual(['storage_full', 'storage_full']);
+    machine.disk.kill();
+    expect((await machine.copy().reopen()).records).toEqual(['before']);
   });
 
   it('does not prevent the log from being opened repeatedly', async () => {
