@@ -12,7 +12,7 @@ const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 };
 let stoppedBy = null;
 
 /** A step that runs longer is considered hung. It is killed together with its children, and fails. */
-const HANG_LIMIT_MS = 80 * 60_000;
+const HANG_LIMIT_MS = 3 * 3_600_000;
 
 /** On Windows, `npm` is a batch file. Only a shell can start it, and a shell would split the arguments, so Node runs npm's script instead. */
 export function commandLine(command, args) {

@@ -1,6 +1,7 @@
 // The environment of every test file.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { runInContext } from 'node:vm';
+import Runtime from 'jest-runtime';
 import LeakCheckEnvironment from './leak-check-environment.mjs';
 
 /** A test that replaces one of these on `globalThis` has no effect, so the list leaves out the clocks and timers. */
@@ -19,6 +20,9 @@ for (const name of ['run', 'enterWith']) {
     return original.apply(this, args);
   };
 }
+
+// Jest rejects every `import()` between the end of one test and the start of the next, even if a concurrent test is still running.
+Runtime.prototype.leaveTestCode = () => {};
 
 export default class Environment extends LeakCheckEnvironment {
   constructor(...args) {
