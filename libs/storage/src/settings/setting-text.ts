@@ -196,17 +196,25 @@ function fileOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
 export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const bare: NodeJS.ProcessEnv = {};
   for (const [name, value] of Object.entries(env)) {
-    const meant = name
-      .slice(name.trimEnd().lastIndexOf('\n') + 1)
-      .trim()
-      .replace(/^export\s+/, '');
+    const meant = bareName(name);
     if (meant === name || !(meant in bare)) bare[meant] = value;
   }
   return bare;
 }
 
+function bareName(name: string): string {
+  return name
+    .slice(name.trimEnd().lastIndexOf('\n') + 1)
+    .trim()
+    .replace(/^export\s+/, '');
+}
+
 function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
-  return env[name] ?? withBareNames(env)[name];
+  const exact = env[name];
+  if (exact !== undefined) return exact;
+  // Each read of `process.env` scans the environment, which can have thousands of variables. Even `Object.keys` does that for every name.
+  const match = Object.getOwnPropertyNames(env).find((written) => written.includes(name) && bareName(written) === name);
+  return match === undefined ? undefined : env[match];
 }
 
 /** Errors omit the path, because it may be the secret itself, put in the wrong variable. */

@@ -183,13 +183,20 @@ export class DeliveryCalls {
     return acks.map(({ lease }) => deleted.has(lease.id));
   }
 
-  async #ackAlone(ack: BatchedAck, error: unknown, waitsLeft = ACK_LOCK_WAITS): Promise<AckOutcome> {
-    if (!isLocked(error) || waitsLeft === 0) throw error;
-    const [outcome] = await this.locks
-      .run((lockTimeout) => this.#ackAll([ack], lockTimeout))
-      .catch(async (again: unknown) => [await this.#ackAlone(ack, again, waitsLeft - 1)]);
-    if (outcome instanceof Error) throw outcome;
-    return outcome!;
+  async #ackAlone(ack: BatchedAck, batchError: unknown): Promise<AckOutcome> {
+    let lastError = batchError;
+    for (let waits = 0; waits < ACK_LOCK_WAITS && isLocked(lastError); waits++) {
+      let outcome: AckOutcome | Error | undefined;
+      try {
+        [outcome] = await this.locks.run((lockTimeout) => this.#ackAll([ack], lockTimeout));
+      } catch (error) {
+        lastError = error;
+        continue;
+      }
+      if (outcome instanceof Error) throw outcome;
+      return outcome!;
+    }
+    throw lastError;
   }
 
   async #ackAll(acks: readonly BatchedAck[], lockTimeout: string): Promise<(AckOutcome | Error)[]> {

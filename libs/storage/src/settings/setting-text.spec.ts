@@ -1,0 +1,25 @@
+import { environmentText } from './setting-text.js';
+
+describe('environmentText', () => {
+  it('finds a name with a byte order mark, and reads no unrelated variable', () => {
+    const read = new Set<string | symbol>();
+    const variables = { MAIL_SERVICE_PORT: '25', OLD_ORCHD_WORKERS: '2', '\ufeffORCHD_WORKERS': '8' };
+    const env = new Proxy<NodeJS.ProcessEnv>(variables, {
+      get(target, name: string) {
+        read.add(name);
+        return target[name];
+      },
+      getOwnPropertyDescriptor(target, name) {
+        read.add(name);
+        return Reflect.getOwnPropertyDescriptor(target, name);
+      },
+    });
+    expect(environmentText(env, 'ORCHD_WORKERS')).toBe('8');
+    expect(environmentText(env, 'ORCHD_API_TOKEN', true)).toBeUndefined();
+    expect(Object.keys(variables).filter((name) => read.has(name))).toEqual(['\ufeffORCHD_WORKERS']);
+  });
+
+  it('prefers the exact name, even if its value is empty', () => {
+    expect(environmentText({ '\ufeffORCHD_WORKERS': '8', ORCHD_WORKERS: '' }, 'ORCHD_WORKERS')).toBe('');
+  });
+});
