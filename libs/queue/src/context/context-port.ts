@@ -211,6 +211,10 @@ export class DeliverySignals {
     return this.#shutdown?.signal.aborted ?? false;
   }
 
+  get isCancelled(): boolean {
+    return (this.#ended?.signal.reason as DeliveryEnded | undefined)?.reason === 'cancelled';
+  }
+
   /** The signal that the function of a step receives. */
   get forSteps(): AbortSignal {
     return this.#steps?.signal ?? this.signal;

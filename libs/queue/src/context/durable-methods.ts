@@ -53,7 +53,9 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     // Branches of the handler that are still running must not start a step or a wait. A clean-up needs the values of their running steps (W5).
     const close = async (): Promise<void> => {
       scheduler.close(new Error('the handler has already finished'));
-      if (port.signals.protectsSteps) await scheduler.idle();
+      // A cancellation that makes one branch throw leaves the others their second to finish, unless they may share the handler's signal.
+      const { protectsSteps, isCancelled, readsOutsideSteps } = port.signals;
+      if (protectsSteps || (isCancelled && readsOutsideSteps === 0)) await scheduler.idle();
     };
     port.exit = {
       returned: async () => {

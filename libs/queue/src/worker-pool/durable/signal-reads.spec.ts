@@ -1,4 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
+import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import { turns, until } from '../pool.fixture.js';
@@ -27,6 +28,7 @@ async function countCharges(program: Program): Promise<number> {
   await until(() => w.ran.length > 0, 'the charge');
   await turns(20);
   await w.f.queue.cancel(w.id);
+  await turns(20);
   paid.open();
   expect(await w.finish()).toMatchObject({ state: 'cancelled' });
   await w.f.queue.retry(w.id);
@@ -45,6 +47,11 @@ describe('a step that returns after a cancellation', () => {
     [
       'its sibling in an outer step has read a signal',
       (ctx, charge) => ctx.step('outer', () => Promise.all([ctx.step('a', charge), ctx.step('b', read)])),
+    ],
+    [
+      'a parallel step has thrown because of its signal',
+      (ctx, charge) =>
+        Promise.all([ctx.step('a', charge), ctx.step('b', async ({ signal }) => ctx.epoch > 1 || once(signal, 'never', { signal }))]),
     ],
     ['the handler has read its signal earlier', (ctx, charge) => read(ctx) || ctx.step('a', charge)],
   ])('is saved if %s', async (_, program) => {
