@@ -1,6 +1,5 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, type TransactionOption } from '@orchd/storage/core';
-import type { OnOmission } from './job/json-text.js';
 import type { Log } from './logging/log.js';
 
 /** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
@@ -45,7 +44,7 @@ export class IgnoredOptions {
   }
 
   /** Warns about the values that are left out of a payload or a signal. */
-  omissionsOf(subject: string): OnOmission {
+  omissionsOf(subject: string): (warning: string, topic: string) => void {
     return (warning, topic) => this.warn(`${subject}: ${warning}`, `${subject} ${topic}`);
   }
 

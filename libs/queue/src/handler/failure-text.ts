@@ -101,7 +101,7 @@ function causeOf(thrown: unknown): unknown {
 }
 
 function describeOne(thrown: unknown): string {
-  if (typeof thrown === 'string') return thrown === '' ? 'threw an empty string' : thrown;
+  if (typeof thrown === 'string') return thrown === '' ? 'threw an empty string' : withoutValues(thrown);
   if (!isObject(thrown)) return `threw ${String(thrown)}`;
   const message = messageOf(thrown);
   const name = field(thrown, 'name');

@@ -142,6 +142,10 @@ describe('an emitter', () => {
     expect(logText(stream())).toBe('(a stream or a connection)');
   });
 
+  it('is reported if it becomes null in a result', () => {
+    expect(resultText({ body: stream() }, 100).losses).toEqual([expect.stringContaining('result.body is stored as null')]);
+  });
+
   it('keeps its fields if it belongs to the application', () => {
     const device = Object.assign(new (class extends EventEmitter {})(), { id: 7, connect: () => undefined });
     expect(JSON.parse(textOf(device).text!)).toMatchObject({ id: 7 });

@@ -25,7 +25,7 @@ const TOO_MANY_REPEATS = new Error('too many repeats');
 type OnLoss = (path: string, found: string) => void;
 
 /** Receives a warning about a value that is left out because it may hold credentials. All items of a list share their `topic`. */
-export type OnOmission = (warning: string, topic: string) => void;
+export type OnOmission = (warning: string, topic: string, isNull: boolean) => void;
 
 const OMISSIONS = {
   response: 'is stored without its request and its URL, because it looks like an HTTP response',
@@ -121,7 +121,8 @@ class Copier {
     const read = memberOf(holder, name);
     if ('found' in read) return this.#lost(path, read.found, false);
     const { original, value, names, omission } = read;
-    if (omission) this.omit?.(`${path} ${omission}. Pass only the fields that the job needs`, path.replace(/\[.*\]/, ''));
+    if (omission)
+      this.omit?.(`${path} ${omission}. Copy the fields that you need into a plain object`, path.replace(/\[.*\]/, ''), value === null);
     if (names === null) return primitive(value);
     const depth = this.#parents.size;
     if (this.#parents.has(original)) return this.#lost(path, 'an object that contains itself', true);

@@ -16,14 +16,16 @@ export class ResultText {
 /** Never throws, because a job whose work is done must not run again on account of its result. */
 export function resultText(value: unknown, maxLength: number): ResultText {
   const losses: string[] = [];
-  const lose = (path: string, found: string): void => {
-    if (losses.length < MAX_LOSSES) losses.push(`${path} became null: ${found}`);
+  const report = (loss: string): void => {
+    if (losses.length < MAX_LOSSES) losses.push(loss);
     else losses[MAX_LOSSES] = 'more of its result became null';
   };
+  const lose = (path: string, found: string): void => report(`${path} became null: ${found}`);
   const tooLong = `longer than ${maxLength} characters`;
   let text: string | null;
   try {
-    text = jsonText(value, 'result', lose) ?? null;
+    // Handlers routinely return responses, so the omission of a request is not reported.
+    text = jsonText(value, 'result', lose, (warning, _, isNull) => isNull && report(warning)) ?? null;
     if (text !== null && text.length > maxLength) text = withoutLargest(text, maxLength, (path) => lose(path, tooLong));
   } catch {
     // The result exceeds the maximum length of a string.

@@ -1,3 +1,4 @@
+import { failureText } from '../handler/failure-text.js';
 import { withoutValues } from './error-values.js';
 
 it.each([
@@ -38,6 +39,7 @@ describe('a report that joins several messages', () => {
     'Key (room)=(%) conflicts with existing key (room)=(%).',
     'Failing row contains (1, %).',
     "Duplicate entry '%' for key 'users.email'",
+    "Incorrect integer value: '%' for column 'n' at row 1",
     '"pin" with value "%" fails to match the required pattern',
     'but the final value was: `NaN` (cast from the value `"%"`).',
   ];
@@ -86,8 +88,17 @@ describe('a report that joins several messages', () => {
       "insert into t values ([value]) - t doesn't exist\ninsert into u values ([value]) - locked",
     ],
     [String.raw`{"message":"malformed array literal: \"a\"","row":4}`, '{"message":"malformed array literal: [value]","row":4}'],
+    [
+      JSON.stringify(Array(2).fill('insert into t values ($1) - malformed array literal: "a"')),
+      JSON.stringify(Array(2).fill('insert into t values ($1) - malformed array literal: [value]')),
+    ],
     ['malformed array literal: "{"a","truncat', 'malformed array literal: [value]'],
   ])('keeps each reason of %j', (message, expected) => {
     expect(withoutValues(message)).toBe(expected);
   });
+});
+
+it('masks the copy of a message that Yup keeps in `errors`', () => {
+  const message = 'but the final value was: `"s3cret"`.';
+  expect(failureText(Object.assign(new Error(message), { errors: [message] }), 2000)).toBe('but the final value was: [value]');
 });

@@ -20,8 +20,8 @@ const QUOTED_VALUES: readonly (readonly [before: RegExp, mask: Mask, onlyIf?: Re
     /((?:Key|conflicts with (?:existing )?key) \([^=]{1,200}\)=|Failing row contains )(?=\()/,
     (text) => `(${HIDDEN})${afterParentheses(text)}`,
   ],
-  // MySQL quotes a duplicate key, and Joi and Yup quote the input.
-  [/(Duplicate entry )(?=')/, (text) => text.replace(/^(?:[^]*'(?= for key)|[^]*)/, HIDDEN)],
+  // MySQL quotes a duplicate or invalid value, and Joi and Yup quote the input.
+  [/(Duplicate entry |Incorrect \w{1,20} value: )(?=')/, (text) => text.replace(/^(?:[^]*'(?= for (?:key|column|function))|[^]*)/, HIDDEN)],
   [/( with value )(?=\\?")/, (text) => text.replace(/^[^]*"(?= fails to match)/, HIDDEN)],
   [/(but the final value was: |\(cast from the value )(?=`)/, (text) => HIDDEN + afterQuotes(text).replace(/^\.$/, '')],
 ];
@@ -64,9 +64,14 @@ function withoutLiterals(message: string): string {
   const end = message.lastIndexOf(' - ');
   const start = end === -1 ? -1 : message.slice(0, Math.min(end, 10_000)).search(STATEMENT_START);
   if (start === -1) return message;
-  const statement = message.slice(start, end).replaceAll(/\\[^]|''/g, '');
+  let isInLiteral = false;
   // The reasons between joined statements can have apostrophes, as in "doesn't".
-  return message.slice(0, start) + statement.replaceAll(/'(?!(?<=\w\w')[st] )[^']*'?/g, HIDDEN) + message.slice(end);
+  const statement = message.slice(start, end).replaceAll(/\\[^]|''|(?<=\w\w)'[st] |'|[^\\']+/g, (token) => {
+    if (token !== "'") return isInLiteral ? '' : token;
+    isInLiteral = !isInLiteral;
+    return isInLiteral ? HIDDEN : '';
+  });
+  return message.slice(0, start) + statement + message.slice(end);
 }
 
 /** Removes the credentials of a URL and the values of a rejected statement from an error's message, which is stored and logged where `redact` cannot find them. */
