@@ -22,7 +22,7 @@ const COMMITS = {
 };
 const ROOT = join(import.meta.dirname, '../..');
 const ENTRY = `export * from './libs/queue/src/standalone/index.ts'; export { createStorage } from './libs/storage/src/storage.factory.ts';`;
-const PATHS = {
+export const PATHS = {
   '@orchd/*': ['./libs/*/src/index.ts'],
   '@orchd/storage/*': ['./libs/storage/src/*', './libs/storage/src/adapters/*'],
   '@orchd/queue/*': ['./libs/queue/src/*'],

@@ -13,8 +13,8 @@ const MIXED = Array.from({ length: 15 }, (_, i) => ({
 }));
 
 export const LIBRARIES = {
-  async orchd(settings, { checkout, isMixed, pool } = {}) {
-    const { createQueue } = await loadPackage('orchd', checkout);
+  async orchd(settings, { checkout, bundle, isMixed, pool } = {}) {
+    const { createQueue } = await (bundle ? import(bundle) : loadPackage('orchd', checkout));
     const requests = isMixed ? MIXED : PLAIN;
     let sent = 0;
     const request = () => requests[sent++ % requests.length];

@@ -55,7 +55,7 @@ async function repeat(ms, callers, call, drain) {
   return slice;
 }
 
-async function fill(queue, jobs) {
+export async function fill(queue, jobs) {
   for (let n = 0; n < jobs; n += BATCH) await queue.enqueueMany(BATCH);
 }
 
@@ -101,7 +101,7 @@ async function enqueueAndCount(queue) {
 }
 
 /** Autovacuum would take up to a minute. Until then, a library may keep the plan that it made for an empty table. */
-async function analyze(connectionString) {
+export async function analyze(connectionString) {
   const client = new pg.Client({ connectionString });
   await client.connect();
   await client.query('VACUUM ANALYZE');

@@ -24,12 +24,14 @@ export const SERVERS = {
   redis: (folder) => redisServer('everysec', folder),
   syncedRedis: (folder) => redisServer('always', folder),
 
-  async postgres(folder) {
-    const { port, stop } = await startPostgres(folder, ['-c', `max_connections=${MAX_CONNECTIONS}`]);
+  async postgres(folder, flags = []) {
+    const { port, pid, stop } = await startPostgres(folder, ['-c', `max_connections=${MAX_CONNECTIONS}`, ...flags]);
     const admin = new pg.Client({ connectionString: urlOf(port) });
     await admin.connect();
     const databases = [];
     return {
+      pid,
+      admin,
       async allot() {
         const name = `bench_${databases.length}`;
         databases.push(name);
@@ -49,5 +51,10 @@ async function redisServer(mode, folder) {
   // A rewrite that one library has caused would run during the turns of the others.
   await redis.config('SET', 'auto-aof-rewrite-percentage', '0');
   let prefixes = 0;
-  return { allot: () => ({ storage: 'redis', redisUrl: `redis://127.0.0.1:${port}`, redisPrefix: `bench${++prefixes}` }), empty, stop };
+  return {
+    allot: () => ({ storage: 'redis', redisUrl: `redis://127.0.0.1:${port}`, redisPrefix: `bench${++prefixes}` }),
+    redis,
+    empty,
+    stop,
+  };
 }

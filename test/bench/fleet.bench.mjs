@@ -1,0 +1,112 @@
+// npm run bench -- fleet [--quick] [--repeats N] [--turns N] [--only PART,...] [--storage redis,postgres]: measures how several worker
+// processes share a queue, and what they cost the server. Each repeat starts new processes, because some are faster for their whole life.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Fleet, now } from './fleet/fleet.mjs';
+import { PARTS, withSpread } from './fleet/parts.mjs';
+import { STORAGES } from './fleet/servers.mjs';
+import { buildVersions } from './fleet/versions.mjs';
+import { freshFolder, workFolder } from './lib/folders.mjs';
+import { shown, withInterval } from './lib/format.mjs';
+import { inTurn } from './lib/in-turn.mjs';
+import { readOptions } from './lib/options.mjs';
+import { Report } from './lib/report.mjs';
+import { median } from './lib/statistics.mjs';
+
+const { quick, repeats, parts, storages, sizes } = readOptions(Object.keys(PARTS), {
+  storages: Object.keys(STORAGES),
+  defaultRepeats: 3,
+  sizes: { turns: { full: 7, quick: 1 } },
+});
+/** The warm-up lasts at least this long, so that each process has seen the heartbeats of the others. */
+const WARM_UP_MS = quick ? 4000 : 8000;
+/** After a turn, the workers get this long to store their results and become idle. */
+const REST_MS = 250;
+
+const work = workFolder();
+const report = new Report('fleet', 'Several worker processes', work);
+const { current, released } = await buildVersions(freshFolder(work).folder);
+
+/** Starts a fleet for each contender, and resolves with the results of their alternating turns by name. */
+async function takeTurns(part, server, size, contenders, turns) {
+  const fleets = new Map(contenders.map(({ name }) => [name, new Fleet()]));
+  const variants = (turn) =>
+    Object.fromEntries([...fleets].map(([name, fleet]) => [name, () => turn(fleet, quick).finally(() => sleep(REST_MS))]));
+  try {
+    for (const contender of contenders) await fleets.get(contender.name).start(contender, server, size);
+    const warmAt = now() + WARM_UP_MS;
+    while (now() < warmAt) await inTurn(1, variants(part.warmUp ?? part.turn));
+    return await inTurn(turns, variants(part.turn));
+  } finally {
+    for (const fleet of fleets.values()) await fleet.stop();
+    await server.empty();
+  }
+}
+
+async function measureOnce(part, server, size, contenders) {
+  if (!part.metersServer) return takeTurns(part, server, size, contenders, sizes.turns);
+  // The server's counters would include the idle calls of another fleet.
+  const results = {};
+  for (const contender of contenders) Object.assign(results, await takeTurns(part, server, size, [contender], 1));
+  return results;
+}
+
+/** Yields one run for each size of the fleet. Its `sets` are the results of the repeats. */
+async function* measure(part, { title, rival, start }) {
+  const contenders = [current, ...(part.hasBaseline && released ? [released] : []), { name: rival, library: rival }];
+  const server = await start(freshFolder(work).folder);
+  try {
+    for (const size of part.sizes) {
+      const sets = [];
+      for (let i = 0; i < repeats; i++) {
+        console.error(`${part.title}: ${title}, fleet of ${size}, ${i + 1} of ${repeats}`);
+        // Reversing the order changes whose turn precedes each contender's.
+        sets.push(await measureOnce(part, server, size, i % 2 === 0 ? contenders : contenders.toReversed()));
+      }
+      yield { title, rival, size, sets };
+    }
+  } finally {
+    await server.stop();
+  }
+}
+
+function comparisonOf(part, runs) {
+  const names = [current.name, released.name];
+  const rows = runs.map(({ title, size, sets }) => {
+    const times = names.map((name) => withSpread(sets.flatMap((set) => set[name].map(({ ms }) => ms))));
+    const ratios = sets.map((set) => set[current.name].map(({ ms }, i) => ms / set[released.name][i].ms));
+    const medians = ratios.map(median);
+    return [
+      title,
+      size,
+      ...times,
+      withSpread(ratios.flat(), 2),
+      medians.map((ratio) => shown(ratio, 2)).join(' '),
+      withInterval(medians, 2),
+    ];
+  });
+  return {
+    title: `${part.title}, compared with ${released.name}`,
+    hasBaseline: true,
+    about: 'Each turn gives one ratio of the times. A ratio above 1 means that the current code is slower.',
+    columns: ['Server', 'Members', ...names.map((name) => `${name} (ms)`), 'Ratio', 'Median of each repeat', 'Their mean'],
+    rows,
+  };
+}
+
+for (const name of parts) {
+  const part = PARTS[name];
+  const runs = [];
+  for (const storage of storages) {
+    try {
+      for await (const run of measure(part, STORAGES[storage])) runs.push(run);
+    } catch (error) {
+      report.addFailure(`${name}, ${storage}`, error);
+    }
+  }
+  const rows = runs.flatMap(({ title, rival, size, sets }) =>
+    [current.name, rival].map((library) => [title, size, library, ...part.cells(sets.flatMap((set) => set[library]))]),
+  );
+  report.add({ title: part.title, about: part.about, columns: ['Server', 'Members', 'Library', ...part.columns], rows, runs });
+  if (part.hasBaseline && released) report.add(comparisonOf(part, runs));
+}
+report.finish({ keep: !quick && parts.length === Object.keys(PARTS).length && storages.length === Object.keys(STORAGES).length });
