@@ -111,6 +111,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['queues', EXACT_BUSY, ({ queue }) => queue.queues()],
   ['stats', { ...TOTALS, ...EXACT }, ({ queue }) => queue.stats()],
   ['processStats', NOTHING, ({ queue }) => queue.processStats()],
+  ['isReady', NOTHING, ({ queue }) => queue.isReady()],
   ['pause', NOTHING, ({ queue }) => queue.pause('own')],
   ['resume', NOTHING, ({ queue }) => queue.pause('own').then(() => queue.resume('own'))],
   ['groups', NOTHING, ({ queue }) => queue.groups('own')],

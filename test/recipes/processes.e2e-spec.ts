@@ -3,6 +3,7 @@ import { transformSync } from '@swc/core';
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { describeRedis, RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { Guide } from '../harness/guide.js';
 import { eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { linkPackages } from '../harness/installed-app.js';
@@ -60,6 +61,95 @@ describe('a shutdown recipe', () => {
     app.signal('SIGWINCH');
     expect(await app.exited).toEqual({ code: 0, signal: null });
     expect(app.log).toContainEqual({ msg: 'done' });
+  });
+});
+
+describe('the worker of the production page', () => {
+  const TOKEN = 'the-token-of-the-worker';
+  const listen = `.listen(0, '127.0.0.1', function () { console.log(JSON.stringify({ msg: 'listening', port: this.address().port })); })`;
+
+  /** The worker enqueues one job, which runs until SIGWINCH. */
+  function launchWorker(env: NodeJS.ProcessEnv): ServiceProcess {
+    const section = new Guide('operations/production.md').section('A worker without Nest');
+    return launch(
+      `const handlers = { long: (_job, ctx) => new Promise((resolve) => {
+        process.on('SIGWINCH', () => resolve());
+        ctx.shutdown.addEventListener('abort', () => log('closing'));
+        log('the job runs');
+      }) };
+      ${section.source().replace(section.quote(/(\.listen\(\d+\))/), listen)}
+      queue.on('done', () => log('done'));
+      await queue.enqueue({ type: 'long' });`,
+      { ORCHD_API_TOKEN: TOKEN, ...env },
+    );
+  }
+
+  async function statusesOf(app: ServiceProcess): Promise<Record<string, number>> {
+    const [live, ready] = [await app.call('GET', '/healthz'), await app.call('GET', '/readyz?from=balancer')];
+    const metrics = await app.call('GET', '/metrics', { headers: { authorization: `Bearer ${TOKEN}` } });
+    return { live: live.status, ready: ready.status, metrics: metrics.status };
+  }
+
+  async function expectProbes(env: NodeJS.ProcessEnv, kill: () => Promise<void>, restart: () => Promise<void>): Promise<void> {
+    await kill();
+    const [app, stoppedEarly] = await Promise.all([launchWorker(env).listening(), launchWorker(env).listening()]);
+    expect(await statusesOf(app)).toEqual({ live: 200, ready: 503, metrics: 503 });
+    expect(await stoppedEarly.stop()).toEqual({ code: 0, signal: null });
+
+    await restart();
+    await logged(await app.ready(), 'the job runs');
+    expect(await statusesOf(app)).toEqual({ live: 200, ready: 200, metrics: 200 });
+    expect((await app.call('GET', '/metrics')).status).toBe(401);
+
+    await kill();
+    await eventually('the outage to be noticed', async () => (await app.call('GET', '/readyz')).status === 503);
+    expect(await statusesOf(app)).toEqual({ live: 200, ready: 503, metrics: 200 });
+    await restart();
+    await app.ready();
+
+    app.signal('SIGTERM');
+    await logged(app, 'closing');
+    app.signal('SIGTERM');
+    expect(await statusesOf(app)).toEqual({ live: 200, ready: 503, metrics: 200 });
+    app.signal('SIGWINCH');
+    expect(await app.exited).toEqual({ code: 0, signal: null });
+    expect(app.log.map(({ msg }) => msg)).toEqual(['listening', 'the job runs', 'closing', 'done']);
+  }
+
+  describeRedis('on Redis', () => {
+    let server: RedisServer;
+    beforeAll(async () => {
+      server = await RedisServer.start('--appendonly', 'yes', '--appendfsync', 'always');
+    });
+    afterAll(() => server.stop());
+
+    it('is alive but not ready before the server starts, in an outage and while it drains', () =>
+      expectProbes(
+        { ORCHD_STORAGE: 'redis', ORCHD_REDIS_URL: server.url },
+        () => server.kill(),
+        () => server.begin(),
+      ));
+  });
+
+  describePostgres('on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+
+    it('is alive but not ready before the server starts, in an outage and while it drains', () =>
+      expectProbes(
+        { ORCHD_STORAGE: 'postgres', ORCHD_POSTGRES_URL: server.url() },
+        () => server.crash(),
+        () => server.begin(),
+      ));
+  });
+
+  it('fails to start without a token', async () => {
+    const app = launchWorker({ ORCHD_STORAGE: 'memory', ORCHD_API_TOKEN: undefined });
+    expect(await app.exited).toMatchObject({ code: 1 });
+    expect(app.stderr).toContain('token: must be set');
   });
 });
 

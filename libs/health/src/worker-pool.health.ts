@@ -14,10 +14,7 @@ export class WorkerPoolHealthIndicator {
   /** Returns the result under `key`, which defaults to `workers`. It does not throw. */
   check<const Key extends string = 'workers'>(key: Key = 'workers' as Key): HealthIndicatorResult<Key> {
     const indicator = this.indicators.check<Key>(key);
-    if (this.queue?.draining || this.pool?.draining) return indicator.down({ message: 'draining' });
-    if (!this.pool) return indicator.up({ message: 'no workers here' });
-    const { configured, healthy, busy } = this.pool.snapshot().workers;
-    if (healthy > 0 || configured === 0) return indicator.up({ configured, healthy, busy });
-    return indicator.down({ configured, healthy, busy, message: busy > 0 ? 'no healthy worker' : 'the workers have not started' });
+    const { isReady, ...details } = WorkerPool.readinessOf(this.pool, this.queue);
+    return isReady ? indicator.up(details) : indicator.down(details);
   }
 }

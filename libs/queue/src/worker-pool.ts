@@ -223,6 +223,18 @@ export class WorkerPool {
     return this.#loop.active().find(({ job }) => job.id === id && job.epoch === epoch)?.progress.latest;
   }
 
+  /** @internal The workers' part of `/readyz` and `Queue.isReady`. It is static because a process may have no pool or no queue. */
+  static readinessOf(
+    pool: WorkerPool | null | undefined,
+    queue: { readonly draining: boolean } | undefined,
+  ): { isReady: boolean; message?: string; configured?: number; healthy?: number; busy?: number } {
+    if (queue?.draining || pool?.draining) return { isReady: false, message: 'draining' };
+    if (!pool) return { isReady: true, message: 'no workers here' };
+    const { configured, healthy, busy } = pool.snapshot().workers;
+    if (healthy > 0 || configured === 0) return { isReady: true, configured, healthy, busy };
+    return { isReady: false, configured, healthy, busy, message: busy > 0 ? 'no healthy worker' : 'the workers have not started' };
+  }
+
   /** Returns the current state of the workers and the counters since the start. */
   snapshot(): PoolSnapshot {
     const { workers, clock } = this.#settings;

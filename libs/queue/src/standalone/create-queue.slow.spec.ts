@@ -183,3 +183,31 @@ describe('createQueue', () => {
     await create({});
   });
 });
+
+describe('isReady', () => {
+  it('is true from the start of the workers until the shutdown starts, even in a paused queue', async () => {
+    const queue = await create({ handlers: {}, autoStart: false });
+    expect(await queue.isReady()).toBe(false);
+    queue.workerPool!.start();
+    await queue.pause('default');
+    expect(await queue.isReady()).toBe(true);
+    const pending = queue.isReady();
+    queue.workerPool!.drain();
+    expect(await pending).toBe(false);
+  });
+
+  it('is true without workers until the queue is closed', async () => {
+    const queue = await create({});
+    expect(await queue.isReady()).toBe(true);
+    await queue.close();
+    expect(await queue.isReady()).toBe(false);
+  });
+
+  it('is false if the adapter throws', async () => {
+    const queue = await create({ storage: 'memory' });
+    jest.spyOn(queue.internals.storage, 'health').mockImplementationOnce(() => {
+      throw new Error('gone');
+    });
+    expect(await queue.isReady()).toBe(false);
+  });
+});

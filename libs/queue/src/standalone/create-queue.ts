@@ -132,6 +132,20 @@ export class Queue extends QueueService {
   }
 
   /**
+   * Resolves with whether this process can accept and run jobs, by the rules of `/readyz`. The result is false while the storage is not
+   * writable, if the process has workers and none is started and healthy, and once a shutdown has started. It waits at most about a second
+   * for the storage's server, and never rejects. Do not use it for a liveness probe, because a restart does not fix an outage.
+   */
+  async isReady(): Promise<boolean> {
+    try {
+      const { writable } = await this.internals.storage.checkHealth();
+      return writable && WorkerPool.readinessOf(this.workerPool, this).isReady;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
    * Stops claiming jobs, waits up to `shutdownGraceMs` for running jobs, and closes the storage. Jobs that are still running then are
    * released without using an attempt. Repeated calls return the same promise.
    */
