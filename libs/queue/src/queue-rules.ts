@@ -69,6 +69,11 @@ export class DeclaredQueues {
     return this.#retention;
   }
 
+  /** The queues that have their own defaults. */
+  get defaults(): ReadonlyMap<string, QueueDefaults> {
+    return this.#defaults;
+  }
+
   get isEmpty(): boolean {
     return this.#sources.process.size + this.#sources.feature.size === 0;
   }

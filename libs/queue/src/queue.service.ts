@@ -51,6 +51,7 @@ import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
 import { CancelledRuns } from './schedule/cancelled-runs.js';
 import { Schedules } from './schedule/schedules.js';
+import { WorkerOptions } from './schedule/worker-options.js';
 import { JobResults } from './waiting/job-results.js';
 import { JobWaits } from './waiting/job-waits.js';
 import { checkedType } from './waiting/results.js';
@@ -133,7 +134,9 @@ export class QueueService {
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
     this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
     this.#cancelledRuns = new CancelledRuns(storage, this.#log);
-    this.#edits = new JobEdits(storage, this.#jobs, middleware, this.#cancelledRuns);
+    const workers = new WorkerOptions(storage, registry, this.#jobs, pool?.clock ?? systemClock);
+    if (pool) pool.reportOptions = () => workers.report();
+    this.#edits = new JobEdits(storage, this.#jobs, middleware, this.#cancelledRuns, workers);
     this.#results = new JobResults({
       waits,
       jobs: this.#jobs,
@@ -161,9 +164,17 @@ export class QueueService {
       isRemoteType: (type) => registry.remoteTypes.has(type),
       check: async (request) => {
         const prepared = (await this.#jobs.prepare(request))?.value ?? request;
-        checkNewJob(this.#jobs.create(prepared, request));
+        try {
+          checkNewJob(this.#jobs.create(prepared, request));
+        } catch (error) {
+          // A worker may have the handler, the queue or the `groupLimit` that this process lacks.
+          const reported = await workers.reportedFor(prepared).catch(() => null);
+          if (!reported || request.defaults) throw error;
+          checkNewJob(this.#jobs.create(reported.request, request));
+        }
         return prepared;
       },
+      requestOf: (name, schedule) => workers.requestOf(name, schedule, (problem) => this.#log.warn(`schedule '${name}': ${problem}`)),
       enqueue: (request, sentAs) => this.enqueue(request, { sentAs }),
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
     });

@@ -6,6 +6,7 @@ import { checkInteger } from '@orchd/storage/internal';
 import { addDeliveryListeners } from './delivery-listeners.js';
 import type { FigureRecorder } from './fleet/figure-recorder.js';
 import { FleetMember } from './fleet/fleet-member.js';
+import type { ReportedOptions } from './fleet/process.js';
 import type { HandlerRegistry, RegisteredHandler } from './handler/handler.registry.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { Maintenance, type ScheduleHost } from './maintenance/maintenance.js';
@@ -41,6 +42,8 @@ export class WorkerPool {
   readonly deliveryPublisher: LivePublisher;
   /** @internal Whether schedules are skipped, instead of rejected, if no `QueueService` has registered itself. */
   mayLackQueue = false;
+  /** @internal `QueueService` sets this, because it has the module's defaults. */
+  reportOptions: (() => ReportedOptions) | undefined;
   readonly #options: WorkerPoolOptions;
   readonly #settings: PoolSettings;
   readonly #counters: PoolCounters = { retried: 0, requeued: 0, staleRejected: 0, replaced: 0, zombies: 0 };
@@ -95,6 +98,7 @@ export class WorkerPool {
         Array.from(registry.all())
           .flatMap(({ type, options }) => declaredSchedules(type, options))
           .filter(([, { queue = 'default' }]) => settings.schedules && this.serves(queue)),
+      options: () => this.reportOptions?.(),
       changeQueues: (change) => this.#changeQueues(change),
     });
     addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);

@@ -8,7 +8,7 @@ import { applyRules, rulesOf } from '../handler/payload-rules.js';
 import type { IgnoredOptions } from '../ignored-options.js';
 import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
 import { compositionOf, groupOf, isComposed } from '../job/composition.js';
-import { mergeBackoff, payloadText, toNewJob, type JobDefaults, type JobRequest } from '../job/job-request.js';
+import { payloadText, toNewJob, withQueueDefaults, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
 import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
@@ -21,7 +21,7 @@ const checkDefaults = is.object(REQUEST_DEFAULTS);
 
 /** Turns requests into jobs for the storage, using the defaults of the handler, the queue and the module. */
 export class JobFactory {
-  readonly #defaults: JobDefaults;
+  readonly defaults: JobDefaults;
   readonly #isStrict: boolean;
   readonly #remoteOptions: ReadonlyMap<string, HandlerOptions>;
 
@@ -32,11 +32,11 @@ export class JobFactory {
     private readonly pool: { serves(queue: string): boolean; handles(type: string): boolean } | null,
     private readonly ignored: IgnoredOptions,
   ) {
-    this.#defaults = jobDefaults(options);
+    this.defaults = jobDefaults(options);
     this.#isStrict = options.strict ?? false;
     registry.remoteTypes.add(options.remoteTypes ?? []);
     this.#remoteOptions = new Map(options.remoteHandlers?.flatMap(declaredOptions));
-    const { baseMs, capMs } = this.#defaults.backoff;
+    const { baseMs, capMs } = this.defaults.backoff;
     if (options.retryBaseMs !== undefined && baseMs > capMs) {
       ignored.warn(`retryBaseMs (${baseMs}) has no effect, because retryCapMs (${capMs}) is lower`);
     }
@@ -136,7 +136,7 @@ export class JobFactory {
 
   /** The queue that the request's job will be in. */
   queueOf(request: JobRequest): string {
-    return request.queue ?? this.optionsOf(request).queue ?? this.#defaults.queue;
+    return request.queue ?? this.optionsOf(request).queue ?? this.defaults.queue;
   }
 
   /** The options of the request's definition, and of its handler if this process knows it. */
@@ -144,18 +144,27 @@ export class JobFactory {
     return defaults ? { ...this.#handlerOptions(type), ...defaults } : this.#handlerOptions(type);
   }
 
+  /** Whether this process has the type's handler, or lists it in `remoteHandlers`. */
+  knows(type: string): boolean {
+    return this.#handlerOptions(type) !== NO_OPTIONS;
+  }
+
+  /** Whether the workers of this process can run the request's job. */
+  runsHere(request: JobRequest): boolean {
+    return this.pool?.handles(request.type) === true && this.pool.serves(this.queueOf(request));
+  }
+
   #handlerOptions(type: string): HandlerOptions {
     return this.registry.get(type)?.options ?? this.#remoteOptions.get(type) ?? NO_OPTIONS;
   }
 
-  #defaultsOf(queue = this.#defaults.queue): JobDefaults {
-    const own = this.registry.queues.defaultsOf(queue);
-    return own ? { ...this.#defaults, ...own, backoff: mergeBackoff(own.backoff, this.#defaults.backoff) } : this.#defaults;
+  #defaultsOf(queue = this.defaults.queue): JobDefaults {
+    return withQueueDefaults(this.defaults, this.registry.queues.defaultsOf(queue));
   }
 
   #checkBackoff(type: string, { backoff }: HandlerOptions): void {
     this.ignored.check(`backoff of '${type}'`, backoff, HANDLER_BACKOFF_OPTIONS);
-    const capMs = backoff?.capMs ?? this.#defaults.backoff.capMs;
+    const capMs = backoff?.capMs ?? this.defaults.backoff.capMs;
     if (backoff?.baseMs !== undefined && backoff.baseMs > capMs) {
       this.ignored.warn(`backoff.baseMs of '${type}' (${backoff.baseMs}) has no effect, because the cap is ${capMs}: raise backoff.capMs`);
     }

@@ -9,7 +9,7 @@ import { FigureRecorder } from './figure-recorder.js';
 import { HistoryWriter } from './history-writer.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
-import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
+import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedOptions, ReportedStep } from './process.js';
 import { quietRuns } from './quiet-runs.js';
 import { StorageLatency } from '../worker-pool/storage-latency.js';
 
@@ -98,6 +98,7 @@ export interface HeartbeatSource {
   rateLimits(): [queue: string, remainingMs: number][];
   /** The declared schedules that this process runs. */
   schedules(): DeclaredSchedule[];
+  options(): ReportedOptions | undefined;
 }
 
 /** Keeps this process in the process list for as long as its pool runs. */
@@ -145,7 +146,9 @@ class Heartbeat extends PeriodicService {
     const running = this.source
       .active()
       .flatMap(({ job, steps }) => steps?.running().map(({ name, startedAt }): ReportedStep => [job.id, job.epoch, name, startedAt]) ?? []);
-    await this.#latency.time(writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running, this.source.schedules()));
+    await this.#latency.time(
+      writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running, this.source.schedules(), this.source.options()),
+    );
   }
 
   #status(startedAt: number): ProcessStatus {

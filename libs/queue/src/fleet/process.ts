@@ -1,4 +1,5 @@
 import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import type { JobDefaults, JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { ScheduleRequest } from '../schedule/stored-schedule.js';
 import type { QueueWorkers } from '../worker-pool/served-queues.js';
 import type { StepRun } from '../worker-pool/step-times.js';
@@ -79,13 +80,34 @@ export type ReportedStep = readonly [jobId: string, epoch: number, name: string,
 /** A schedule that a handler declares, under its name `type:name`. */
 export type DeclaredSchedule = readonly [name: string, request: ScheduleRequest];
 
-/** The schedules, the steps (oldest first), the types and then the quiet runs take the room that the status leaves in the record. */
+/** The options that a worker gives to the jobs that it enqueues. */
+export interface ReportedOptions {
+  readonly defaults: JobDefaults;
+  readonly queues: readonly (readonly [queue: string, defaults: RequestDefaults])[];
+  /** Handlers without options are omitted. */
+  readonly types: readonly (readonly [type: string, options: RequestDefaults & { expireAfterMs?: number; derivesGroup?: boolean }])[];
+  /** The results of the group functions for the declared schedules. */
+  readonly groups: readonly (readonly [schedule: string, group: JobRequest['group'] | null])[];
+  /** It is false on `remote`, because the service enqueues the jobs of stored schedules. */
+  readonly runsStored: boolean;
+}
+
+export interface HeartbeatRecord {
+  readonly status: ProcessStatus;
+  readonly missingAfterMs: number;
+  readonly schedules?: DeclaredSchedule[];
+  /** It is absent for HTTP workers, up to version 0.9.0, and if it does not fit. */
+  readonly options?: ReportedOptions;
+}
+
+/** The schedules, the steps (oldest first), the types, the quiet runs and then the options take the room that the status leaves in the record. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
   { types, quietRuns = [], ...status }: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
   declared: readonly DeclaredSchedule[] = [],
+  options?: ReportedOptions,
 ): Promise<void> {
   const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
   let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, quietRuns: [], steps: [], schedules: [] });
@@ -104,6 +126,7 @@ export async function writeHeartbeat(
     missingAfterMs,
     ...(steps.length > 0 && { steps }),
     ...(schedules.length > 0 && { schedules }),
+    ...(fits({ options }) && { options }),
   });
   await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text, ttlMs });
 }
@@ -124,14 +147,21 @@ export async function readDeclaredSchedules(storage: StorageAdapter): Promise<De
 
 /** Like {@link readDeclaredSchedules}, by process id. */
 export async function readSchedulesByProcess(storage: StorageAdapter): Promise<Map<string, DeclaredSchedule[]>> {
-  const records = await readRecords<{ status?: ProcessStatus; missingAfterMs: number; schedules?: DeclaredSchedule[] }>(
-    storage,
-    KINDS.process,
-  );
-  const living = records
+  return new Map((await readLivingHeartbeats(storage)).map(({ status, schedules }) => [status.id, schedules ?? []]));
+}
+
+/** Resolves with the heartbeats of the processes that are not missing, in the order in which the processes have started. */
+export async function readLivingHeartbeats(storage: StorageAdapter): Promise<HeartbeatRecord[]> {
+  const records = await readRecords<HeartbeatRecord>(storage, KINDS.process);
+  return records
     .filter(({ value, ageMs }) => value.status && ageMs <= value.missingAfterMs)
-    .sort((a, b) => a.value.status!.startedAt - b.value.status!.startedAt);
-  return new Map(living.map(({ value }) => [value.status!.id, value.schedules ?? []]));
+    .map(({ value }) => (isReadable(value.options) ? value : { ...value, options: undefined }))
+    .sort((a, b) => a.status.startedAt - b.status.startedAt);
+}
+
+/** Any worker's token can write a heartbeat, and malformed options must not block the actions on other workers' jobs. */
+function isReadable(options: ReportedOptions | undefined): boolean {
+  return [options?.queues, options?.types, options?.groups].every((list) => Array.isArray(list) && list.every(Array.isArray));
 }
 
 export async function deleteHeartbeat(storage: StorageAdapter, id: string): Promise<void> {

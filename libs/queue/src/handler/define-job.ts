@@ -136,7 +136,7 @@ export function combinedOptions({ type, options }: Pick<DefinedHandler, 'type' |
   return combined;
 }
 
-function defaultsOf(options: HandlerOptions): RequestDefaults {
+export function defaultsOf(options: HandlerOptions): RequestDefaults {
   const defaults = membersOf(options, (name) => name in REQUEST_DEFAULTS);
   // The worker applies `delayMs`, which may be a function, and `jitter`.
   if (options.backoff) defaults.backoff = membersOf(options.backoff, (name) => name === 'baseMs' || name === 'capMs');

@@ -200,6 +200,10 @@ function rejectValue(path: string, found: string): never {
   throw new InvalidArgumentError(path, `must be a JSON value, not ${found}`);
 }
 
+export function withQueueDefaults(module: JobDefaults, queue: RequestDefaults | undefined): JobDefaults {
+  return queue ? { ...module, ...queue, backoff: mergeBackoff(queue.backoff, module.backoff) } : module;
+}
+
 export function mergeBackoff(own: Partial<BackoffBounds> | undefined, fallback: BackoffBounds): BackoffBounds {
   if (own == null) return fallback;
   const { baseMs = fallback.baseMs, capMs = fallback.capMs } = own;

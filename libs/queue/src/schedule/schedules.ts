@@ -47,6 +47,8 @@ export interface SchedulesHost {
   isRemoteType?(type: string): boolean;
   /** Throws or rejects with `invalid_argument` if `enqueue` would reject the request. It may resolve with the request and its derived group. */
   check(request: JobRequest): unknown;
+  /** @internal Resolves with the request for an extra job, with the options of a regular run. */
+  requestOf?(name: string, schedule: StoredSchedule): Promise<JobRequest>;
   enqueue(request: JobRequest, sentAs?: unknown): Promise<EnqueueOutcome>;
   warn?(message: string): void;
 }
@@ -168,17 +170,18 @@ export class Schedules {
   }
 
   /**
-   * Enqueues an extra job now, even if the schedule is paused. With `overlap: 'skip'`, regular runs are skipped while that job is
-   * unfinished. Rejects with `not_found`, or like `enqueue`.
+   * Enqueues an extra job now, with the options of a regular run, even if the schedule is paused. With `overlap: 'skip'`, regular runs are
+   * skipped while that job is unfinished. Rejects with `not_found`, or like `enqueue`.
    */
   async run(name: string, options: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
     this.#ignored.check('schedules.run', options, ['dedupeKey']);
     const schedule = mustExist(name, await this.#find(name));
-    const request = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
-    if (schedule.request.overlap !== 'skip') return this.host.enqueue(request);
+    const sentAs = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
+    const request = { ...sentAs, ...(await this.host.requestOf?.(name, schedule)) };
+    if (schedule.request.overlap !== 'skip') return this.host.enqueue(request, sentAs);
     const id = manualRunId(idPrefix(name, schedule) + new Date(this.host.clock.wallMs()).toISOString());
     // A repeat with the same dedupe key has another id, and must still be recognized.
-    return this.host.enqueue({ ...request, id }, request);
+    return this.host.enqueue({ ...request, id }, sentAs);
   }
 
   /** Returns the next three runs of a timing in epoch ms, or fewer if it reaches `endAt`. Throws `invalid_argument`. */
