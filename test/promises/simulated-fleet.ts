@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { createQueue, OrchdError, type Clock, type ErrorCode, type Queue, type StorageAdapter } from 'orchd';
 import { realClock } from 'orchd/storage';
 import { MemoryStorageAdapter } from 'orchd/storage/memory';
+import { ALWAYS_TAKES_TURNS } from '../../libs/queue/src/worker-pool/claim/turns.js';
 import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import { blackout, LEASE_MS, OUTAGE_MS, recordWaits, rush, SILENT, workerOptions } from './jobs.js';
@@ -25,6 +26,7 @@ function isDeathNotice(argument: unknown): boolean {
 
 /** A process as its pool experiences it: its clock and its connection, which stop while it is frozen. */
 class SimulatedProcess implements Clock {
+  readonly [ALWAYS_TAKES_TURNS] = true;
   isKilled = false;
   isCutOff = false;
   queue!: Queue;

@@ -99,6 +99,7 @@ export class WorkerPool {
           .flatMap(({ type, options }) => declaredSchedules(type, options))
           .filter(([, { queue = 'default' }]) => settings.schedules && this.serves(queue)),
       options: () => this.reportOptions?.(),
+      setPeers: (queue, peers) => this.#loop.setPeers(queue, peers),
       changeQueues: (change) => this.#changeQueues(change),
     });
     addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);

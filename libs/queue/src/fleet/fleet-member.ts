@@ -3,11 +3,13 @@ import type { StorageAdapter } from '@orchd/storage/core';
 import type { LivePublisher } from '../live/live-publisher.js';
 import { PeriodicService } from '../time/periodic-service.js';
 import { VERSION } from '../version.js';
+import { clockForTurns } from '../worker-pool/claim/turns.js';
 import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { FigureRecorder } from './figure-recorder.js';
 import { HistoryWriter } from './history-writer.js';
 import { OrderWatch, type Orders } from './orders.js';
+import { PeerCount, type PeerPool } from './peers.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedOptions, ReportedStep } from './process.js';
 import { quietRuns } from './quiet-runs.js';
@@ -18,7 +20,7 @@ const HEARTBEAT_MS = 5000;
 const TERMS: HeartbeatTerms = { missingAfterMs: 20_000, ttlMs: 30 * 60_000 };
 
 /** What a fleet member needs from its pool. */
-export interface MemberPool extends HeartbeatSource {
+export interface MemberPool extends HeartbeatSource, PeerPool {
   /** Runs a change to the served queues, and then applies the resulting settings to the workers. */
   changeQueues(change: () => void): void;
 }
@@ -29,6 +31,7 @@ export class FleetMember {
   readonly #heartbeat: Heartbeat;
   readonly #history: HistoryWriter;
   readonly #watch: OrderWatch;
+  #peers: PeerCount | null = null;
   #onOrders: (() => void) | null = null;
 
   constructor(
@@ -40,7 +43,12 @@ export class FleetMember {
     this.figures = new FigureRecorder(storage, settings.clock);
     this.#heartbeat = new Heartbeat(settings, storage, this.figures, pool);
     this.#history = new HistoryWriter(settings, storage, this.figures);
-    this.#watch = new OrderWatch(settings, storage, (orders) => this.#follow(orders));
+    this.#watch = new OrderWatch(
+      settings,
+      storage,
+      (orders) => this.#follow(orders),
+      () => this.#peers?.joined(),
+    );
   }
 
   /** Whether the first attempt to read the orders is still running. A pool that claimed now could exceed an operator's limit. */
@@ -57,6 +65,11 @@ export class FleetMember {
     if (!this.storage.capabilities.records) return;
     this.#onOrders = onOrders;
     this.#watch.start();
+    const { shared, persistent } = this.storage.capabilities;
+    const clock = clockForTurns(this.settings.clock);
+    // A write-ahead log is not shared, but its process can serve remote workers.
+    if (clock && (shared || persistent)) this.#peers = new PeerCount(this.settings, clock, this.storage, this.pool);
+    this.#peers?.start();
   }
 
   /** Publishes a change of the pool's state at once. */
@@ -66,7 +79,14 @@ export class FleetMember {
 
   /** Never rejects. */
   async leave(): Promise<void> {
-    await Promise.all([this.#watch.stop(), this.#heartbeat.leave(), this.#history.close(), this.figures.close(), this.publisher.stop()]);
+    await Promise.all([
+      this.#watch.stop(),
+      this.#peers?.stop(),
+      this.#heartbeat.leave(),
+      this.#history.close(),
+      this.figures.close(),
+      this.publisher.stop(),
+    ]);
   }
 
   #follow(orders: Orders | null): void {

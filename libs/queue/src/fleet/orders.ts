@@ -3,7 +3,7 @@ import { InvalidArgumentError, LIMITS, refuseUnknownOptions, type StorageAdapter
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import { checkLimits, type QueueOverride } from '../worker-pool/served-queues.js';
-import { KINDS, ORDERS_CHANNEL, readRecords } from './records.js';
+import { KINDS, ORDERS_CHANNEL, PEER_JOINED, readRecords } from './records.js';
 
 /** A broadcast announces every change, so the poll only covers lost messages. */
 const POLL_MS = { withBroadcasts: 30_000, without: 5000 } as const;
@@ -53,6 +53,7 @@ export class OrderWatch extends NotifiedService {
     settings: PeriodicSettings,
     storage: StorageAdapter,
     private readonly apply: (orders: Orders | null) => void,
+    private readonly onPeer?: () => void,
   ) {
     super(settings, storage, ORDERS_CHANNEL);
   }
@@ -64,7 +65,10 @@ export class OrderWatch extends NotifiedService {
   protected async tick(signal: AbortSignal): Promise<void> {
     let orders: Orders | null = null;
     try {
-      await this.listen(signal);
+      await this.listen(signal, (message) => {
+        if (message === PEER_JOINED) this.onPeer?.();
+        return message !== PEER_JOINED;
+      });
       orders = await readOrders(this.storage);
     } finally {
       this.#isCurrent = orders !== null;

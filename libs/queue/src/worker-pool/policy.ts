@@ -23,6 +23,20 @@ export const POLICY = {
     /** How often free workers poll for other job types while the queue's own handlers have no thread or core left. */
     otherTypesMs: 250,
   },
+  turns: {
+    /** The share of the workers that a waiting claim asks for. */
+    firstStep: 1 / 16,
+    /** The pause between two steps, and the longest time by which a busy process reacts later than an idle one. */
+    pauseMs: 20,
+    /** Behind a transaction pooler, the peers get no notifications and poll every 100 ms. */
+    unnotifiedPauseMs: 60,
+    /** For this long after its job has finished, a worker takes the next one without any delay. */
+    replaceMs: 100,
+    /** The longest rest after a poll that has found nothing. The actual rest is random from 0, so that some process always polls soon. */
+    lostRace: { perPeerMs: 10, maxMs: 500 },
+    /** A claim that has been open for this long is probably waiting, and has no jobs on their way. */
+    idleMs: 250,
+  },
   prefetch: {
     /** How long a prefetched job may wait for a worker before it is released. */
     maxWaitMs: 250,

@@ -1,6 +1,6 @@
 import { OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
 import { ManualClock } from '../testing/index.js';
-import { PendingClaims, type ClaimReply, type PendingClaimsOptions } from './pending-claims.js';
+import { BEFORE_NEXT_POLL, PendingClaims, type ClaimReply, type PendingClaimsOptions } from './pending-claims.js';
 import { AWAITED_BATCHES, type Promotion } from './promoter.js';
 
 const JOB = { id: 'job' } as JobRecord;
@@ -40,6 +40,26 @@ describe('PendingClaims', () => {
     await turn();
     clock.advance(70);
     expect(await claiming).toEqual([JOB]);
+  });
+
+  it.each([
+    { mayPoll: true, aborts: false, jobs: [JOB] },
+    { mayPoll: false, aborts: false, jobs: [] },
+    { mayPoll: true, aborts: true, jobs: [] },
+  ])('awaits its turn before each poll but the first: %j', async ({ mayPoll, aborts, jobs }) => {
+    const replies = [NOTHING, { jobs: [JOB], lookAgainInMs: null }];
+    const claims = pending(replies, { announce: null });
+    const stop = new AbortController();
+    let answer!: (mayPoll: boolean) => void;
+    const request = { ...REQUEST, signal: stop.signal, [BEFORE_NEXT_POLL]: () => new Promise((resolve) => (answer = resolve)) };
+    const claiming = claims.claim(request);
+    await turn();
+    claims.wake('default');
+    await turn();
+    expect(replies).toHaveLength(1);
+    if (aborts) stop.abort();
+    answer(mayPoll);
+    expect(await claiming).toEqual(jobs);
   });
 
   it('promotes once for all queues when a job is due, retries a failure, and polls no queue for it', async () => {

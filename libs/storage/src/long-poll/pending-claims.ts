@@ -2,6 +2,16 @@ import { hasCode, type ClaimRequest, type Clock, type JobRecord } from '../contr
 import { ClaimLines, selectionOf } from './claim-lines.js';
 import { Promoter, type Promotion } from './promoter.js';
 
+/**
+ * A request may have a function under this key, which is awaited before each poll that follows an empty one. If it returns false, the claim
+ * resolves with no jobs. The key is a symbol, so that the request can still be cloned and serialized (ADR 0074).
+ */
+export const BEFORE_NEXT_POLL = Symbol.for('orchd.beforeNextPoll');
+
+interface PacedRequest extends ClaimRequest {
+  readonly [BEFORE_NEXT_POLL]?: () => boolean | Promise<boolean>;
+}
+
 export interface ClaimReply extends Promotion {
   readonly jobs: readonly JobRecord[];
   /** When to poll again without a notification, because a pause expires or a limit allows another job. Null means no such time. */
@@ -111,12 +121,14 @@ export class PendingClaims {
     return this.#lines.run(request, (hasWaited) => this.#pollUntil(request, deadlineMs, hasWaited));
   }
 
-  async #pollUntil(request: ClaimRequest, deadlineMs: number, hasWaited: boolean): Promise<JobRecord[]> {
+  async #pollUntil(request: PacedRequest, deadlineMs: number, hasWaited: boolean): Promise<JobRecord[]> {
     const { queue, signal } = request;
     const { clock, sweep } = this.options;
     const handover = this.#handoverFor(request);
     if (handover !== undefined && !(await this.#waitToPoll(request, handover.pollAtMs, deadlineMs))) return [];
-    for (let isWaiting = hasWaited || handover !== undefined; !signal?.aborted && this.#open; isWaiting = true) {
+    for (let isRepeat = handover !== undefined; !signal?.aborted && this.#open; isRepeat = true) {
+      if (isRepeat && request[BEFORE_NEXT_POLL] && !((await request[BEFORE_NEXT_POLL]()) && !signal?.aborted && this.#open)) break;
+      const isWaiting = hasWaited || isRepeat;
       const notifications = this.#notifications;
       const isAnnounced = (this.#announced.get(queue) ?? 0) > clock.monoMs();
       const reply = await this.#poll(request).catch((error: unknown): ClaimReply => {
@@ -190,7 +202,8 @@ export class PendingClaims {
     const { waitMs = 0, signal } = request;
     const reply = await this.options.ask(request, waitMs > 0);
     if (!reply.isBehind) return reply;
-    await this.#promoter.catchUp(waitMs);
+    // A paced claim may not wait long for new jobs, but it must still get the due job with the highest priority.
+    await this.#promoter.catchUp(BEFORE_NEXT_POLL in request ? Math.max(waitMs, LONG_WAIT_MS) : waitMs);
     return this.#open && !signal?.aborted ? this.options.ask(request, false) : NOTHING;
   }
 

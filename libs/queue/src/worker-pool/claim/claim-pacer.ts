@@ -4,6 +4,7 @@ import { inWords } from '../../logging/log.js';
 import { clearImmediate, setImmediate } from '../../real-timers.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
+import type { Turn, Turns } from './turns.js';
 
 export interface Capacity {
   /** The number of free workers of the queue. */
@@ -22,6 +23,7 @@ export interface ClaimPlan {
   readonly waitMs: number;
   readonly signal: AbortSignal;
   readonly sentAtMs: number;
+  readonly turn?: Turn | undefined;
 }
 
 /**
@@ -30,7 +32,7 @@ export interface ClaimPlan {
  *
  * Workers that become free in one turn of the event loop share a claim at the end of that turn, which also keeps instant jobs from
  * starving the event loop. On a shared storage with a backlog, a claim covers at most half of the workers, so that one half works during
- * the round trip of the other.
+ * the round trip of the other. If the queue has peers, `Turns` decides how many of the free workers a claim may cover.
  */
 export class ClaimPacer {
   /** Null while the pacer is stopped. */
@@ -43,6 +45,7 @@ export class ClaimPacer {
   #hasBacklog = false;
   #foundOtherTypes = false;
   #endOfTurn: NodeJS.Immediate | null = null;
+  #sentAtMs = -Infinity;
   #failures = 0;
   /** When the last claim failed, in monotonic ms. It is null once the recovery has been logged. */
   #failedAtMs: number | null = null;
@@ -55,6 +58,7 @@ export class ClaimPacer {
     private readonly queue: string,
     private readonly capacity: Capacity,
     private readonly claim: (plan: ClaimPlan) => void,
+    private readonly turns?: Turns,
   ) {}
 
   get openClaims(): number {
@@ -66,12 +70,19 @@ export class ClaimPacer {
     this.#running?.abort();
     this.#running = new AbortController();
     this.#types = types;
+    this.turns?.reset();
     this.wake();
+  }
+
+  /** Replaces waiting claims, which were sized before the queue had peers. A busy queue is left alone, because it would have to release jobs. */
+  restartIfIdle(): void {
+    if (this.#running && this.settings.clock.monoMs() - this.#sentAtMs > POLICY.turns.idleMs) this.start(this.#types);
   }
 
   stop(): void {
     this.#running?.abort();
     this.#running = null;
+    this.turns?.reset();
     if (this.#endOfTurn) clearImmediate(this.#endOfTurn);
     this.#endOfTurn = null;
     this.#cancelBackoff?.();
@@ -87,13 +98,15 @@ export class ClaimPacer {
   }
 
   /** Call this after the claimed jobs have been given workers. Until then the claim keeps those workers reserved. */
-  answered({ limit, waitMs, signal, sentAtMs }: ClaimPlan, jobs: number): void {
+  answered({ limit, waitMs, signal, sentAtMs, turn }: ClaimPlan, jobs: number): void {
+    if (turn) this.turns!.answered(turn, signal.aborted ? 0 : jobs);
     this.#requested -= limit;
     this.#openClaims--;
     this.#hasBacklog = jobs === limit;
     if (waitMs === 0) this.#foundOtherTypes = jobs > 0;
     // A storage that does not support long polls must not be polled in a tight loop.
-    if (jobs === 0 && !signal.aborted && this.settings.clock.monoMs() - sentAtMs < waitMs / 2) return this.#backOff();
+    const isLongPoll = waitMs === POLICY.claim.waitMs;
+    if (jobs === 0 && isLongPoll && !signal.aborted && this.settings.clock.monoMs() - sentAtMs < waitMs / 2) return this.#backOff();
     // A long poll from before the failure can expire without reaching the storage again.
     if (this.#failedAtMs !== null && (jobs > 0 || sentAtMs >= this.#failedAtMs)) {
       this.settings.log.warn(`claims from queue '${this.queue}' are succeeding again`);
@@ -103,7 +116,8 @@ export class ClaimPacer {
     this.wake();
   }
 
-  failed({ limit, signal }: ClaimPlan, error: unknown): void {
+  failed({ limit, signal, turn }: ClaimPlan, error: unknown): void {
+    if (turn) this.turns!.answered(turn, 0);
     this.#requested -= limit;
     this.#openClaims--;
     if (signal.aborted) return this.wake();
@@ -122,14 +136,17 @@ export class ClaimPacer {
     if (this.#types.length === 0) return;
     const { workers } = this.settings.queues.get(this.queue)!;
     const { shared, pipelinesClaims } = this.storage.capabilities;
+    const turns = this.turns?.apply ? this.turns : undefined;
     const isSplit = this.#hasBacklog && shared && workers >= (pipelinesClaims ? 2 : POLICY.claim.splitFromWorkers);
-    const ahead = Math.min(this.capacity.ahead(this.queue), this.#hasBacklog ? Infinity : 0);
+    const ahead = Math.min(this.capacity.ahead(this.queue), (turns?.hasBacklog ?? this.#hasBacklog) ? Infinity : 0);
     const slots = workers + Math.max(0, ahead);
     const maxLimit = Math.min(isSplit ? Math.ceil(slots / 2) : slots, LIMITS.claim);
     while (this.#running && !this.#cancelBackoff && this.#openClaims < POLICY.claim.maxOpen) {
       const limit = Math.min(maxLimit, this.capacity.room(this.queue) + ahead - this.#requested);
       if (limit <= 0) return this.#pollOtherTypes();
-      this.#send(limit, this.#types, POLICY.claim.waitMs, this.#running.signal);
+      const turn = turns?.next(limit);
+      if (turn === null) return;
+      this.#send(turn?.limit ?? limit, this.#types, turn?.waitMs ?? POLICY.claim.waitMs, this.#running.signal, turn);
     }
   }
 
@@ -147,10 +164,11 @@ export class ClaimPacer {
     else this.#cancelOtherTypes = this.settings.clock.setTimer(POLICY.claim.otherTypesMs, poll);
   }
 
-  #send(limit: number, types: readonly string[], waitMs: number, signal: AbortSignal): void {
+  #send(limit: number, types: readonly string[], waitMs: number, signal: AbortSignal, turn?: Turn): void {
+    this.#sentAtMs = this.settings.clock.monoMs();
     this.#requested += limit;
     this.#openClaims++;
-    this.claim({ limit, types, waitMs, signal, sentAtMs: this.settings.clock.monoMs() });
+    this.claim({ limit, types, waitMs, signal, sentAtMs: this.#sentAtMs, turn });
   }
 
   #backOff(): void {

@@ -7,6 +7,7 @@ import {
   type Lease,
   type StorageAdapter,
 } from '@orchd/storage/core';
+import { BEFORE_NEXT_POLL } from '@orchd/storage/internal';
 import { storageRetryMs } from '../../backoff/storage-retry.js';
 import type { DeliveryEndReason } from '../../handler/job-context.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
@@ -16,6 +17,7 @@ import { ClaimPacer, type Capacity, type ClaimPlan } from '../claim/claim-pacer.
 import { CrashSuspects, isCrashSuspect } from '../claim/crash-suspects.js';
 import { GroupPacer } from '../claim/group-pacer.js';
 import { PrefetchBuffer } from '../claim/prefetch-buffer.js';
+import { Turns } from '../claim/turns.js';
 import type { DeliveryEvents } from '../delivery-events.js';
 import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
@@ -34,6 +36,7 @@ interface Lane {
   /** This exceeds `workers` for a while after their number has been lowered. */
   busy: number;
   readonly pacer: ClaimPacer;
+  readonly turns: Turns;
   readonly groups: GroupPacer;
   /** Null without the option `prefetch`. */
   readonly prefetched: PrefetchBuffer | null;
@@ -80,7 +83,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   /** Step 1: claims jobs and starts each of them on a free worker. */
   async #claim(queue: string, pacer: ClaimPacer, plan: ClaimPlan): Promise<void> {
     const { owner, leaseMs, clock, queues } = this.settings;
-    const { limit, waitMs, signal } = plan;
+    const { limit, waitMs, signal, turn } = plan;
     const { rate, maxActive } = queues.get(queue)!;
     const types = plan.types.length <= LIMITS.claimTypes ? plan.types : undefined;
     const { holds } = this.settler;
@@ -88,7 +91,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const sentAtMs = clock.monoMs();
     let jobs: JobRecord[];
     try {
-      jobs = await this.storage.claim({ queue, limit, owner, leaseMs, rate, maxActive, types, waitMs, signal });
+      const request = { queue, limit, owner, leaseMs, rate, maxActive, types, waitMs, signal };
+      jobs = await this.storage.claim(turn ? Object.assign(request, { [BEFORE_NEXT_POLL]: turn.beforeNextPoll }) : request);
     } catch (error) {
       pacer.failed(plan, error);
       return this.onChange();
@@ -99,9 +103,10 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const expiries = finding && (await finding);
     const isHeld = holds.overtook(queue, version);
     const expiring: Promise<void>[] = [];
-    const { groups } = this.#lanes.get(queue)!;
+    const { groups, turns } = this.#lanes.get(queue)!;
     const early: [job: JobRecord, forMs: number][] = [];
     for (const job of jobs) {
+      turns.claimed(job);
       const expiry = expiries?.get(job);
       if (expiry === 'expired') expiring.push(this.settler.expire(job, rate !== undefined));
       else if (expiry === 'unknown') this.settler.release(job);
@@ -291,14 +296,27 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     if (!lane) {
       // Whatever frees a worker can cause a claim, including the handler of another job.
       const claim = (plan: ClaimPlan): void => void inCleanContext(() => this.#claim(queue, pacer, plan));
-      const pacer: ClaimPacer = new ClaimPacer(this.storage, this.settings, queue, this, claim);
+      const turns = new Turns(this.settings, this.registry, queue, {
+        idle: () => this.idle(queue),
+        wake: () => pacer.wake(),
+        isNotified: () => !this.storage.health().missesBroadcasts,
+      });
+      const pacer: ClaimPacer = new ClaimPacer(this.storage, this.settings, queue, this, claim, turns);
       const release = (job: JobRecord, isCancelled: boolean): void => this.settler.release(job, 0, isCancelled);
       const prefetched = this.settings.prefetch > 0 ? new PrefetchBuffer(this.settings, release) : null;
-      this.#lanes.set(queue, (lane = { workers: 0, busy: 0, pacer, groups: new GroupPacer(), prefetched }));
+      this.#lanes.set(queue, (lane = { workers: 0, busy: 0, pacer, turns, groups: new GroupPacer(), prefetched }));
     }
     this.releasePrefetched(queue);
     lane.workers = this.settings.queues.get(queue)!.workers;
     if (this.#types && !this.#isStopped) lane.pacer.start(this.#types);
+  }
+
+  /** Sets how many other processes can run all the jobs that this one would claim from a served queue. */
+  setPeers(queue: string, peers: number): void {
+    const { turns, pacer } = this.#lanes.get(queue)!;
+    const applied = turns.apply;
+    turns.peers = peers;
+    if (turns.apply && !applied) pacer.restartIfIdle();
   }
 
   /** Stops claiming for good and fires `ctx.shutdown`. Running handlers continue. */
@@ -382,6 +400,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     }
     lane.busy--;
     this.#suspects.finished(delivery);
+    lane.turns.finished();
     lane.pacer.wake();
     this.#warnIfBlocked(delivery);
   }
