@@ -45,6 +45,7 @@ it('an extra job takes the group from the latest run, and all options if no work
   await storeAndAwaitRun(web);
   expect(await extraJob(web, 'stored')).toMatchObject(REGULAR);
   await worker.close();
+  await web.schedules.pause('stored');
   expect(await extraJob(web, 'stored')).toMatchObject(REGULAR);
 });
 

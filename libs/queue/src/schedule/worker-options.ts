@@ -48,16 +48,16 @@ export class WorkerOptions {
     const reported = await this.reportedFor(request, isDeclared(schedule) ? name : undefined);
     const isOwn = this.jobs.knows(request.type) || (!isDeclared(schedule) && this.registry.remoteTypes.has(request.type));
     if (reported ? !reported.lacksGroup : isOwn) return reported?.request ?? request;
-    // What no heartbeat reports is visible in the latest regular job, unless the schedule has changed since.
+    // What no heartbeat reports is visible in the latest regular job, unless the schedule now has another payload.
     const [run] = (await findRunJobs(this.storage, name, schedule, this.clock.wallMs())) ?? [];
     const job = run?.type === request.type ? await this.storage.get(run.id) : null;
-    if (job && (job.createdAt >= schedule.version || (reported && job.payload === payloadText(request.payload)))) {
+    if (job && (job.createdAt >= schedule.version || job.payload === payloadText(request.payload))) {
       const defaults = asDefaults(job, { groupLimit: job.group?.limit, groupRate: job.group?.rate });
       return { ...request, group: request.group ?? job.group?.key, defaults: reported?.request.defaults ?? defaults };
     }
     const effect = reported
       ? 'has no group, because only the workers have the group function'
-      : 'has the defaults of this process, because no running worker reports those';
+      : 'has the defaults of this process and may wait in the wrong queue, because no running worker reports the options';
     if (this.storage.capabilities.shared) warn(`its extra job ${effect} of '${request.type}'. List the definition in remoteHandlers`);
     return reported?.request ?? request;
   }
