@@ -35,6 +35,8 @@ USER 1000:1000
 ENV ORCHD_HOST=0.0.0.0 ORCHD_PORT=8080 ORCHD_DATA_DIR=/data ORCHD_HANDLERS=/handlers
 VOLUME /data
 EXPOSE 8080
+# The check follows /readyz, but also passes if a storage that has opened is unavailable or full. Swarm replaces an unhealthy container,
+# which would repeat the jobs whose results are waiting in it.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 \
-  CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.ORCHD_PORT}/readyz`).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.ORCHD_PORT}/readyz`).then(async (response) => response.ok || ['open', 'full'].includes((await response.json()).error.storage?.state)).then((ok) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["node", "/orchd/dist/service/main.js"]

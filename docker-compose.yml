@@ -69,6 +69,7 @@ services:
     pull_policy: never
     entrypoint: [node, /orchd/apps/loadgen/dist/main.js, --url, 'http://orchd-1:8080', --url, 'http://orchd-2:8080']
     command: [--jobs, '2000', --work-ms, '20', --fail-prob, '0.2', --hang-prob, '0.01']
+    # The image's health check first passes when the storage has opened. A later outage does not fail it.
     depends_on:
       orchd-1: { condition: service_healthy }
       orchd-2: { condition: service_healthy }

@@ -3,7 +3,8 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JobPageDto } from 'orchd/api';
 import { Guide } from '../harness/guide.js';
-import { JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { REDIS, RedisFixture } from '../harness/redis.js';
 
 const MAIN = join(import.meta.dirname, '../../dist/service/main.js');
 const guide = new Guide('operations/production.md');
@@ -56,5 +57,42 @@ describe('scaling workers to zero', () => {
       .filter(([, state]) => advice.includes(`\`${state}\``))
       .reduce((sum, [, , count]) => sum + Number(count), 0);
     expect(demand).toBe(1);
+  });
+});
+
+describeWith([REDIS], 'health checks', () => {
+  const redis = new RedisFixture();
+
+  it("the image's check waits for the storage to open, and no advised check fails in an outage", async () => {
+    const command = JSON.parse(new Guide('../Dockerfile').quote(/^HEALTHCHECK [^]*?CMD (.*)$/m)) as string[];
+    const routes = [/ECS:\*\* Use `(.*?)`/, /Terminus:\*\* Use `(.*?)`/].map((advice) => guide.section('Health checks').quote(advice));
+    await redis.server.kill();
+    const flags = ['--port', '0', '--storage', 'redis', '--redis-url', redis.server.url, '--api-token', 'the-check-has-no-token'];
+    const service = await orchd.launchBare({ flags }).listening();
+    const env = { PATH: process.env.PATH, ORCHD_PORT: String(service.port) };
+    const exitCode = async () => (await orchd.launchBare({ command, flags: [], env }).exited).code;
+    const untilUnready = (state: string) =>
+      eventually(`an unwritable storage that is ${state}`, async () => {
+        const { body } = await service.call<{ error: { storage?: { state: string } } }>('GET', '/readyz');
+        return body.error.storage?.state === state;
+      });
+    expect(await exitCode()).toBe(1);
+
+    await redis.server.begin();
+    await service.ready();
+    expect(await exitCode()).toBe(0);
+
+    await redis.server.kill();
+    await untilUnready('open');
+    expect(await exitCode()).toBe(0);
+    for (const route of routes) expect(await service.call('GET', route)).toMatchObject({ status: 200 });
+
+    await redis.server.begin();
+    await redis.server.do('CONFIG', 'SET', 'maxmemory', 1);
+    await untilUnready('full');
+    expect(await exitCode()).toBe(0);
+
+    await service.kill();
+    expect(await exitCode()).toBe(1);
   });
 });
