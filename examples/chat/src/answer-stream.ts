@@ -37,6 +37,8 @@ export async function streamAnswer(ctx: WorkflowContext, pieces: AsyncIterable<s
       ctx.send({ version, at: text.length, text: piece });
       text += piece;
     }
+    // Some clients close their stream without an error when it is aborted, so the text may be incomplete.
+    ctx.signal.throwIfAborted();
   } catch (error) {
     await trySave();
     throw error;
