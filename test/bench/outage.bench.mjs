@@ -1,5 +1,6 @@
-// npm run bench -- outage [--quick] [--repeats N] [--only finishing,running,kill] [--jobs N] [--outage SECONDS] [--wait SECONDS]: compares
-// what happens to running jobs when their server is stopped or their worker is killed. The contenders mostly wait, so they run concurrently.
+// npm run bench -- outage [--quick] [--repeats N] [--only finishing,running,workflows,kill] [--jobs N] [--outage SECONDS] [--wait SECONDS]:
+// compares what happens to running jobs when their server is stopped or their worker is killed. The contenders mostly wait, so they run
+// concurrently.
 import { workFolder } from './lib/folders.mjs';
 import { shown } from './lib/format.mjs';
 import { readOptions } from './lib/options.mjs';
@@ -21,7 +22,15 @@ const CONTENDERS = [
   { server: 'PostgreSQL', library: 'pg-boss' },
   { server: 'PostgreSQL', library: 'graphile-worker' },
 ];
-const PARTS = ['finishing', 'running', 'kill'];
+const WORKFLOWS = ['Redis', 'PostgreSQL'].flatMap((server) =>
+  [{}, { variant: '`stopInOutage: false`', pool: { stopInOutage: false } }].map((options) => ({
+    server,
+    library: 'orchd',
+    isWorkflow: true,
+    ...options,
+  })),
+);
+const PARTS = ['finishing', 'running', 'workflows', 'kill'];
 const SIZES = { jobs: { full: 100, quick: 8 }, outage: { full: 90, quick: 10 }, wait: { full: 120, quick: 20 } };
 
 const { quick, repeats, parts, sizes } = readOptions(PARTS, { defaultRepeats: 3, sizes: SIZES });
@@ -33,10 +42,11 @@ const lateS = waitS / 4;
 const range = (values, digits = 0) =>
   [...new Set([Math.min(...values), Math.max(...values)].map((value) => shown(value, digits)))].join('-');
 
-const COUNTS = {
-  columns: ['Ran again', 'Unfinished', 'Not recorded as done', 'Workers exited'],
-  cells: (runs) => ['ranAgain', 'unfinished', 'open', 'exited'].map((name) => range(runs.map((run) => run[name]))),
-};
+const counts = (repeatsColumn, repeatsName) => ({
+  columns: [repeatsColumn, 'Unfinished', 'Not recorded as done', 'Workers exited'],
+  cells: (runs) => [repeatsName, 'unfinished', 'open', 'exited'].map((name) => range(runs.map((run) => run[name]))),
+});
+const COUNTS = counts('Ran again', 'ranAgain');
 const SECTIONS = {
   finishing: {
     title: 'Jobs that finish during the outage',
@@ -49,6 +59,15 @@ const SECTIONS = {
     about: `The handlers return ${lateS} s after the restart.`,
     fault: outage({ jobs, outageS, finishS: outageS + lateS, waitS }),
     ...COUNTS,
+  },
+  workflows: {
+    title: 'Steps that finish during the outage',
+    about: `Each job is a workflow of two steps. The first step reads its \`signal\`, and returns ${earlyS} s after the server has stopped, so its
+value cannot be saved at first. The ledger records that step, and **Finished steps repeated** counts how often it started after it had
+already finished. Only orchd is measured.`,
+    contenders: WORKFLOWS,
+    fault: outage({ jobs, outageS, finishS: earlyS, waitS }),
+    ...counts('Finished steps repeated', 'startsAfterFinish'),
   },
   kill: {
     title: 'A killed worker',
@@ -65,8 +84,8 @@ const SECTIONS = {
 
 const METHOD = `Each row has its own server and its own worker processes, and all rows run at the same time. Every library has its default settings,
 except for the concurrency and what a row lists. BullMQ and pg-boss have the \`error\` listeners that their documentation requires, and
-graphile-worker installs its own. No process handles \`unhandledRejection\`. In the rows with \`ctx.signal\`, the handler throws when that
-signal fires. The other handlers never read a signal.
+graphile-worker installs its own. No process handles \`unhandledRejection\`. In the rows with \`ctx.signal\` and in workflows, the handler
+throws when its signal fires. The other handlers never read a signal.
 
 In an outage, ${PROCESSES - 1} processes are running ${jobs} jobs, and one more process is idle. The server is stopped abruptly, and started with the same
 data ${outageS} s later. Redis syncs every write, so neither server loses data. Worker processes that have exited are then replaced. Handlers
@@ -83,9 +102,9 @@ const work = workFolder();
 const report = new Report('outage', 'Outages and killed workers', work, { needsIdleMachine: false });
 
 /** Resolves with one result per contender. The sites are prepared one at a time, so that no fault coincides with a busy machine. */
-async function round({ prepare, measure }) {
+async function round(contenders, { prepare, measure }) {
   const prepared = [];
-  for (const contender of CONTENDERS) {
+  for (const contender of contenders) {
     const site = await openSite(contender, work);
     prepared.push({ site, running: await prepare(site) });
   }
@@ -98,10 +117,10 @@ async function round({ prepare, measure }) {
 process.setMaxListeners(CONTENDERS.length + 10);
 report.add({ title: 'Method', about: METHOD, rows: [] });
 for (const part of parts) {
-  const { title, about, fault, columns, cells } = SECTIONS[part];
+  const { title, about, fault, columns, cells, contenders = CONTENDERS } = SECTIONS[part];
   const rounds = [];
-  while (rounds.length < repeats) rounds.push(await round(fault));
-  const runs = CONTENDERS.map((contender, i) => ({ ...contender, results: rounds.map((results) => results[i]) }));
+  while (rounds.length < repeats) rounds.push(await round(contenders, fault));
+  const runs = contenders.map((contender, i) => ({ ...contender, results: rounds.map((results) => results[i]) }));
   const rows = runs.map(({ server, library, variant, results }) => [
     variant ? `${library}, ${variant}` : library,
     server,

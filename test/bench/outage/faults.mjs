@@ -35,6 +35,7 @@ export function outage({ jobs, outageS, finishS, waitS }) {
       const started = ledger.read('start').map(({ id }) => id);
       return {
         ranAgain: new Set(started.filter((id, i) => started.indexOf(id) < i)).size,
+        startsAfterFinish: ledger.countStartsAfterFinish(),
         unfinished: jobs - new Set(ledger.read('finish').map(({ id }) => id)).size,
         exited: replaced + PROCESSES - workers.size,
         open: await site.withClient((client) => client.countOpen()),

@@ -23,8 +23,18 @@ export class Ledger {
 
   /** Returns the `{ id, at }` of each `start` or each `finish`, oldest first. */
   read(kind) {
-    const lines = readFileSync(this.file, 'utf8').split('\n').slice(0, -1);
-    return lines.map((line) => JSON.parse(line)).filter((entry) => entry.kind === kind);
+    return this.#entries().filter((entry) => entry.kind === kind);
+  }
+
+  /** Counts the runs that repeated finished work. The repeat of an interrupted run does not count. */
+  countStartsAfterFinish() {
+    const finished = new Set();
+    let count = 0;
+    for (const { kind, id } of this.#entries()) {
+      if (kind === 'finish') finished.add(id);
+      else if (finished.has(id)) count++;
+    }
+    return count;
   }
 
   /** Resolves with whether `count` runs have started within the time limit. */
@@ -35,6 +45,11 @@ export class Ledger {
       await sleep(POLL_MS);
     }
     return true;
+  }
+
+  #entries() {
+    const lines = readFileSync(this.file, 'utf8').split('\n').slice(0, -1);
+    return lines.map((line) => JSON.parse(line));
   }
 
   #record(kind, id) {

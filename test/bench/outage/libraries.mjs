@@ -6,9 +6,13 @@ export const LIBRARIES = {
     const { createQueue } = await import('orchd');
     const settings = url.startsWith('redis:') ? { storage: 'redis', redisUrl: url } : { storage: 'postgres', postgresUrl: url };
     return {
-      work(workers, run, { usesSignal, pool }) {
+      work(workers, run, { usesSignal, isWorkflow, pool }) {
         const job = ({ id }, ctx) => run(id, usesSignal ? ctx.signal : undefined);
-        return createQueue({ ...settings, ...pool, workers, handlers: { job } });
+        const workflow = async ({ id }, ctx) => {
+          await ctx.step('ship', ({ signal }) => run(id, signal));
+          await ctx.step('notify', () => null);
+        };
+        return createQueue({ ...settings, ...pool, workers, handlers: { job: isWorkflow ? workflow : job } });
       },
       async client() {
         const queue = await createQueue(settings);
