@@ -16,8 +16,8 @@ const PIPE_DRAIN_MS = 100;
 const NOT_INHERITED = '--inspect';
 
 /**
- * A child process that leads its own process group, so that everything its handler spawns is killed with it, unless that starts a new
- * group. It uses a separate pipe instead of Node's IPC channel, because a handler could crash the parent by writing to that channel.
+ * A child process that leads its own process group, so that the programs of its handler can be killed with it. It uses a separate pipe
+ * instead of Node's IPC channel, because a handler could crash the parent by writing to that channel.
  */
 export class Child extends Sandbox {
   readonly #child: ChildProcess;

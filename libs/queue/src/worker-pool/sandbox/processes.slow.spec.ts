@@ -82,6 +82,37 @@ describe('A handler in a process', () => {
     await gone(pid);
   });
 
+  it('that is cancelled leaves no detached programs behind, and spares those of another job', async () => {
+    // The program starts a second session, in which `sleep` outlives its parent.
+    const script = `setsid sh -c '(sleep 150 & echo $! > "$0.new"); mv "$0.new" "$0"; sleep 150' "$0" & wait`;
+    fixture.handler(
+      'browser',
+      `import { spawn } from 'node:child_process';
+       export const handle = (job) => new Promise(() => spawn('sh', ['-c', ${JSON.stringify(script)}, job.payload], { detached: true }))`,
+      { heartbeatTimeoutMs: 600_000 },
+    );
+    const id = await fixture.enqueue('browser', { payload: fixture.file('cancelled') });
+    await fixture.enqueue('browser', { payload: fixture.file('other') });
+    const [cancelled, other] = [await told('cancelled'), await told('other')];
+    await fixture.queue.cancel(id);
+    await gone(cancelled);
+    expect(isAlive(other)).toBe(true);
+    await fixture.pool.stop();
+    await gone(other);
+  });
+
+  it('that is idle at a shutdown spares a program that it has detached', async () => {
+    fixture.handler(
+      'launcher',
+      `import { spawn } from 'node:child_process';
+       export const handle = () => spawn('sleep', ['600'], { detached: true, stdio: 'ignore' }).pid`,
+    );
+    const pid = Number((await fixture.done(await fixture.enqueue('launcher'))).result);
+    await fixture.pool.stop();
+    expect(isAlive(pid)).toBe(true);
+    process.kill(pid, 'SIGKILL');
+  });
+
   it('finishes its job when a service manager signals every process of the service to stop', async () => {
     const [file, go] = [fixture.file('pid'), fixture.file('go')];
     fixture.handler(
@@ -140,10 +171,9 @@ describe('A handler in a process', () => {
 
 function isAlive(pid: number): boolean {
   try {
-    process.kill(pid, 0);
+    // A killed process is still listed until its parent reaps it.
+    return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
   } catch {
     return false;
   }
-  // A killed process is still listed until its parent reaps it.
-  return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
 }
