@@ -45,7 +45,7 @@ export class HttpHandler implements Handler<unknown> {
     const { body } = payload;
     const text = typeof body === 'string' || body === null ? body : JSON.stringify(body);
     try {
-      return await sendRequest({ ...payload, body: text }, this.allowed, signal);
+      return await sendRequest({ ...payload, body: text }, this.allowed, signal, (line) => ctx.log(line));
     } catch (error) {
       if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message);
       throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms`) : error;

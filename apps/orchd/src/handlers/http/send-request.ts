@@ -1,4 +1,4 @@
-import { maskerFor } from '@orchd/api/display';
+import { isSecretName, maskerFor } from '@orchd/api/display';
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { HttpHost } from '../../config/settings.js';
@@ -23,11 +23,14 @@ const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const MAX_REDIRECTS = 5;
 /** This much of a response is kept as the result of the job. */
 const BODY_BYTES = 16 * 1024;
-/** These headers are not forwarded to another origin. */
-const CREDENTIALS = /^(authorization|cookie|proxy-authorization)$/i;
 
-/** Sends a request and follows redirects, checking each URL. Rejects with an `OutboundRefusal` or a network error. */
-export async function sendRequest(first: OutboundRequest, allowed: readonly HttpHost[], signal: AbortSignal): Promise<OutboundResponse> {
+/** Sends a request and follows redirects, checking and logging each one. Rejects with an `OutboundRefusal` or a network error. */
+export async function sendRequest(
+  first: OutboundRequest,
+  allowed: readonly HttpHost[],
+  signal: AbortSignal,
+  log?: (line: string) => void,
+): Promise<OutboundResponse> {
   let request = first;
   for (let hop = 0; hop <= MAX_REDIRECTS; hop++) {
     assertAllowed(request.url, allowed);
@@ -37,7 +40,9 @@ export async function sendRequest(first: OutboundRequest, allowed: readonly Http
       return { status, headers: message.headersDistinct, body: await readBodyStart(message) };
     }
     message.destroy();
-    request = redirected(request, status, headers.location);
+    const next = redirected(request, status, headers.location);
+    log?.(redirectText(status, request, next));
+    request = next;
   }
   throw new OutboundRefusal(`more than ${MAX_REDIRECTS} redirects`);
 }
@@ -60,17 +65,37 @@ function exchange({ method, url, headers, body }: OutboundRequest, signal: Abort
   });
 }
 
-/** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST. */
+/** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST, unless the endpoint has moved. */
 function redirected(request: OutboundRequest, status: number, location: string): OutboundRequest {
   if (!URL.canParse(location, request.url.href)) throw new OutboundRefusal('a redirect has an invalid location');
   const url = new URL(location, request.url);
-  const drops = status === 303 || (status < 303 && request.method === 'POST');
+  const drops = status === 303 || (status < 303 && request.method === 'POST' && !hasMoved(status, request.url, url));
   const kept = Object.entries(request.headers).filter(([name]) => {
-    if (url.origin !== request.url.origin && CREDENTIALS.test(name)) return false;
+    if (url.origin !== request.url.origin && isCredential(name)) return false;
     return !(drops && /^content-/i.test(name));
   });
   const headers = Object.fromEntries(kept);
   return drops ? { method: request.method === 'HEAD' ? 'HEAD' : 'GET', url, headers, body: null } : { ...request, url, headers };
+}
+
+/** Distinguishes a new address of the same endpoint from the result page of a POST that was handled, and must not be sent again. */
+function hasMoved(status: number, from: URL, to: URL): boolean {
+  if (from.search !== to.search) return false;
+  if (from.pathname !== to.pathname) return status === 301 && from.pathname.replace(/\/$/, '') === to.pathname.replace(/\/$/, '');
+  // A form often responds with a 302 to the home page of another site.
+  return from.origin !== to.origin && (status === 301 || to.pathname !== '/');
+}
+
+/** A signature is valid for only one body, and the receiver of that body needs it. */
+function isCredential(header: string): boolean {
+  return isSecretName(header) && !/sig(nature)?\b/i.test(header);
+}
+
+/** Shows only the origin, because a path or a query can hold a secret that no pattern recognizes, as Slack's webhook URLs do. */
+function redirectText(status: number, from: OutboundRequest, to: OutboundRequest): string {
+  const dropped = Object.keys(from.headers).filter((name) => !(name in to.headers));
+  if (from.body !== to.body) dropped.unshift('the body');
+  return `${status} redirect: ${to.method} to ${to.url.origin}${dropped.length > 0 ? `, without ${dropped.join(', ')}` : ''}`;
 }
 
 async function readBodyStart(message: IncomingMessage): Promise<string> {
