@@ -44,7 +44,12 @@ export function entryText(entry: TimelineEntryDto, waiting?: JobWaitDto): { titl
   const outcome = maxAttempts
     ? `attempt ${attempt} of ${Math.max(attempt!, maxAttempts)} ${OUTCOMES[status] ?? (status === 'done' ? 'succeeded' : 'failed')}`
     : OUTCOMES[status];
-  return { title, what: [what, entry.interrupted ? 'interrupted by a shutdown' : outcome].filter(Boolean).join(', '), detail };
+  return { title, what: [what, stopText(entry) ?? outcome].filter(Boolean).join(', '), detail };
+}
+
+function stopText({ interrupted, stopped_by: cause, place }: TimelineEntryDto): string | undefined {
+  if (cause === 'outage') return `stopped by an outage: ${place} could not reach the storage`;
+  return interrupted ? `interrupted by a shutdown${place === undefined ? '' : ` of ${place}`}` : undefined;
 }
 
 function entryName({ kind, status, name, reason, attempt, signal, children, error }: TimelineEntryDto): [title: string, what?: string] {

@@ -80,12 +80,13 @@ export function toTimelineDto(
 ): TimelineDto {
   return {
     ...(repairs && { repairs }),
-    entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
+    entries: entries.map(({ startedAt, finishedAt, maxAttempts, stoppedBy, ...entry }) => ({
       ...entry,
       value: mask(entry.kind === 'signal' ? 'payload' : 'step', entry.value),
       // The reason of a schema can quote the value.
       ...(entry.kind === 'received' && entry.error && isRedacted && { error: '[redacted]' }),
       max_attempts: maxAttempts,
+      stopped_by: stoppedBy,
       started_at: startedAt,
       finished_at: finishedAt,
     })),

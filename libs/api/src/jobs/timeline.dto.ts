@@ -55,8 +55,10 @@ export interface TimelineEntryDto {
   readonly max_attempts?: number;
   /** True if a step's failure is final and later work has started, so that a retry of the job replays the failure. */
   readonly locked?: boolean;
-  /** True if a `cancelled` step was stopped by a shutdown, so that it runs again. */
+  /** True if a `cancelled` step or attempt was stopped by a shutdown, so that it runs again. */
   readonly interrupted?: boolean;
+  /** Why its worker has stopped a `cancelled` attempt. The next run has the same number. */
+  readonly stopped_by?: 'shutdown' | 'outage';
   /** The name of the signal that was awaited or received. */
   readonly signal?: string;
   /** The value of a step, of a cursor or of the signal that a wait took. */
@@ -65,7 +67,7 @@ export interface TimelineEntryDto {
   readonly omitted?: boolean;
   /** The error message of a failed attempt, the last one of a step, or the reason why a wait has skipped a signal. */
   readonly error?: string;
-  /** The location of an attempt's error. */
+  /** The location of an attempt's error, or the process that has stopped the attempt. */
   readonly place?: string;
   readonly children?: TimelineChildrenDto;
 }

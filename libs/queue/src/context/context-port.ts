@@ -195,6 +195,8 @@ class ShutdownBegun extends Error {
 export class DeliverySignals {
   /** How often the application has read a signal outside any step. Such a read counts for all steps that are running. */
   readsOutsideSteps = 0;
+  /** Whether the application has read `ctx.signal`, which any later step may then be using. */
+  hasReadContextSignal = false;
   #ended: AbortController | null = null;
   #shutdown: AbortController | null = null;
   #steps: AbortController | null = null;

@@ -7,7 +7,7 @@ import { WARN_ONCE, withSchemas } from '../handler/with-schemas.js';
 import type { Job } from '../job/job.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
-import { noteSignalRead } from './scheduler.js';
+import { noteSignalRead, runningStep } from './scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
 
@@ -69,10 +69,13 @@ export class DeliveryContext implements WorkflowContext {
 
   get signal(): AbortSignal {
     noteSignalRead(this.#port);
+    this.#port.signals.hasReadContextSignal = true;
     return this.#port.signals.signal;
   }
 
   get shutdown(): AbortSignal {
+    const step = runningStep();
+    if (step) step.hasReadShutdown = true;
     return this.#port.signals.shutdown;
   }
 

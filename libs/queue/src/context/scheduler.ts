@@ -14,6 +14,9 @@ export interface StepFrame {
   isRunning: boolean;
   /** Whether this step, or one inside it, has read a signal. */
   hasReadSignal?: boolean;
+  hasReadShutdown?: boolean;
+  /** The step's signal, once its function has read it. */
+  ownSignal?: AbortSignal;
   /** How many steps enclose this one. */
   readonly depth: number;
   /** Set if this step, or one that encloses it, has its own attempts. It collects the names of the steps inside the attempt. */

@@ -122,6 +122,7 @@ const SIGNAL_PROPERTY: PropertyDescriptor = {
 export function withSignal(step: Omit<StepAttempt, 'signal'>, signal: AbortSignal, frame: StepFrame): StepAttempt {
   const read = (): AbortSignal => {
     noteSignalRead(frame.port, frame);
+    frame.ownSignal = signal;
     return signal;
   };
   Object.defineProperty(step, READ_SIGNAL, { value: read });

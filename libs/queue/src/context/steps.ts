@@ -1,5 +1,5 @@
 import type { AnyTransaction } from '@orchd/storage/core';
-import { fatal, invalidArgument, runAgain } from '../handler/context-errors.js';
+import { fatal, invalidArgument, runAgain, savedError } from '../handler/context-errors.js';
 import { causesOf } from '../handler/failure-text.js';
 import { isDeliberate, outcomeOf, type HandlerOutcome } from '../handler/handler-outcome.js';
 import { lastValue } from '../handler/observable.js';
@@ -8,6 +8,7 @@ import type { Job } from '../job/job.js';
 import type { SavedAttempts, SavedFailure } from '../saved/step-format.js';
 import { warnOnce, type ContextPort } from './context-port.js';
 import type { History } from './history.js';
+import { interruptionOf, warnOfLateValue } from './late-values.js';
 import type { Turn } from './outcome-order.js';
 import type { Call } from './pause-order.js';
 import { handled, runningStep, type Scheduler } from './scheduler.js';
@@ -147,10 +148,13 @@ export class Steps {
     const save = async (value: unknown, transaction?: AnyTransaction): Promise<string> => {
       // A step that listens may have returned early because of a cancellation, and a retry of the job would then skip its work.
       const listens = frame.hasReadSignal === true || port.signals.readsOutsideSteps > readsOutsideSteps;
-      if (listens && transaction === undefined) port.signals.forSteps.throwIfAborted();
+      if (listens && port.signals.forSteps.aborted) throw transaction === undefined ? port.signals.forSteps.reason : leaseLost(name);
+      const interruption = interruptionOf(frame);
       for (const write of frame.beforeSave.splice(0)) await write();
       this.#reserveTurn(call);
-      return log.save('step', name, value, transaction);
+      const json = await log.save('step', name, value, transaction);
+      if (interruption) warnOfLateValue(port, name, interruption);
+      return json;
     };
     try {
       await port.call('startStep', { name, timeoutMs, isNested: call.depth > 0 });
@@ -184,6 +188,10 @@ export class Steps {
       else if (turn) await this.history.orderAt(depth).wait(turn);
     }
   }
+}
+
+function leaseLost(name: string): Error {
+  return savedError({ name: 'OrchdError', code: 'lease_lost', message: `step '${name}' was stopped, so it cannot be completed` });
 }
 
 function repeatWarning(name: string): string {

@@ -196,7 +196,8 @@ export interface StepContext {
    * Saves the step inside the handler's PostgreSQL transaction, so that both are committed or neither is. Call it just before the commit, and
    * return after the commit. `result` becomes the value of the step. It is available only to inline handlers.
    *
-   * Rejects with `lease_lost` if the job was taken from this worker. Roll back in that case.
+   * Rejects with `lease_lost` if the job was taken from this worker, or if the step has read its signal and a cancellation has fired
+   * it. Roll back in that case.
    */
   complete(this: void, completion: { readonly transaction: AnyTransaction; readonly result?: unknown }): Promise<void>;
 }

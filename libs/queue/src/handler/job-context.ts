@@ -48,7 +48,8 @@ export interface TransactionalContext extends JobContext {
    * return after the commit. If the transaction is not committed, the attempt fails. It is available only to inline handlers, on a storage
    * that supports transactions, such as PostgreSQL.
    *
-   * Rejects with `lease_lost` if the job was cancelled or taken from this worker. Roll back in that case.
+   * Rejects with `lease_lost` if the job was cancelled or taken from this worker, or if the handler has read `ctx.signal` and that has
+   * fired. Roll back in that case.
    */
   complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
 }

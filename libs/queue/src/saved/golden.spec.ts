@@ -4,6 +4,7 @@ import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { until } from '../worker-pool/pool.fixture.js';
 import { awaitedMark, invalidStreak, refusalStreak, RESERVED, seenChild, wasRetriedSince } from './reserved.js';
 import { readRetryLine, retryLine } from './retry-line.js';
+import { stoppedRunValue } from './stopped-runs.js';
 import { maskUserData } from './user-data.js';
 
 const golden = JSON.parse(readFileSync(new URL('golden.json', import.meta.url), 'utf8')) as Record<string, Record<string, string>>;
@@ -112,4 +113,9 @@ it('masks only the steps, cursors and signal waits of golden.json', () => {
     ([name, text]) => maskUserData(signals.includes(name) ? 'signal' : 'value', name, text, () => '?') !== text,
   );
   expect(changed.map(([name]) => name.split('#')[0])).toEqual(['cursor:cursor', 'signal:returned', 'step', 'step:charge', 'step:a']);
+});
+
+it('stores a stopped run exactly as golden.json has it, and does not redact it', () => {
+  const { key, text } = stoppedRunValue({ runAt: 4000, startedAt: 5000, attempts: 1, starts: 12 } as never, 'outage', 250.5, 'web-1:7');
+  expect({ key, text: maskUserData('value', key, text, () => 'masked') }).toEqual(golden['stopped run']);
 });

@@ -17,8 +17,13 @@ export const RESERVED = {
   cleanUp: 'orchd:cleanup' satisfies typeof CLEAN_UP_VALUE,
 } as const;
 
-/** The prefixes of the reserved values that belong to a `ctx.children` call. `redact` skips these too. */
-export const RESERVED_PREFIXES = { enqueued: 'orchd:enqueued:', seen: 'orchd:seen:', actedOn: 'orchd:acted-on:' } as const;
+/** The prefixes of the reserved values that belong to a `ctx.children` call or to a run. `redact` skips these too. */
+export const RESERVED_PREFIXES = {
+  enqueued: 'orchd:enqueued:',
+  seen: 'orchd:seen:',
+  actedOn: 'orchd:acted-on:',
+  stopped: 'orchd:stopped:',
+} as const;
 
 /** The kind of shared record that each process with workers keeps alive. */
 export const PROCESS_RECORDS = 'process';

@@ -5,6 +5,7 @@ import { byOrder, toCall, type SavedCall } from '../saved/retry-from.js';
 import { savedValues } from '../saved/saved-values.js';
 import { CULPRIT_PREFIX, readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StoredKind } from '../saved/step-format.js';
 import { readNote, type StepNote } from '../saved/step-note.js';
+import { stoppedRuns, type StoppedRun } from '../saved/stopped-runs.js';
 import type { StepRun } from '../worker-pool/step-times.js';
 import type { TimelineEntry } from './timeline-types.js';
 
@@ -20,11 +21,13 @@ export interface Saved {
 }
 
 /** Resolves with the saved values in the order in which they started. Failures and attempts that were forgotten appear only in `calls`. */
-export async function readSaved(storage: StorageAdapter, id: string): Promise<{ saved: Saved[]; calls: SavedCall[] }> {
+export async function readSaved(storage: StorageAdapter, id: string): Promise<{ saved: Saved[]; calls: SavedCall[]; stops: StoppedRun[] }> {
   const saved: Saved[] = [];
   const calls: SavedCall[] = [];
-  if (!storage.capabilities.steps) return { saved, calls };
+  const stops: StoppedRun[] = [];
+  if (!storage.capabilities.steps) return { saved, calls, stops };
   for await (const page of savedValues(storage, id, { of: 'steps', maxBytes: LIMITS.savedBytes })) {
+    stops.push(...stoppedRuns(page));
     calls.push(...withoutReserved(page).map(toCall));
     for (const { name: key, text, note, omitted } of withoutReserved(page)) {
       const { kind, name, json } = readStep(key, text ?? '');
@@ -36,7 +39,7 @@ export async function readSaved(storage: StorageAdapter, id: string): Promise<{ 
     }
   }
   saved.sort((a, b) => (a.note?.startedAt ?? 0) - (b.note?.startedAt ?? 0) || (a.note?.order ?? 0) - (b.note?.order ?? 0));
-  return { saved, calls: calls.sort(byOrder) };
+  return { saved, calls: calls.sort(byOrder), stops };
 }
 
 /** Describes the steps of one job. */

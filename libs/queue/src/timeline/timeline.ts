@@ -9,6 +9,7 @@ import { withFailure } from '../saved/final-failure.js';
 import { listRepairs } from '../saved/repairs.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
+import { MAX_STOPPED_RUNS, type StoppedRun } from '../saved/stopped-runs.js';
 import { readSaved, StepEntries, type Saved } from './step-entries.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
 
@@ -29,6 +30,7 @@ type Claim = Pick<StepNote, 'claimedAt' | 'queuedMs' | 'attempt'>;
 
 interface History {
   readonly job: JobRecord;
+  readonly stops: readonly StoppedRun[];
   /** Both lists are ordered by time. */
   readonly claims: readonly Claim[];
   readonly errors: readonly RecordedError[];
@@ -49,7 +51,9 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   ]);
   const { earlierErrors = [], error: last, failure } = await withFailure(storage, toBriefJob(job));
   const errors = [...earlierErrors, ...(last ? [last] : [])].filter((error) => !isCancellation(job, error)).sort((a, b) => a.at - b.at);
-  const history = { job, claims: claimsOf(job, saved), errors };
+  // A handler that could not be stopped may have finished its job after all.
+  const stops = values.stops.filter(({ claimedAt }) => job.state !== 'done' || claimedAt !== job.startedAt);
+  const history = { job, stops, claims: claimsOf(job, [...saved.flatMap(({ note }) => note ?? []), ...stops]), errors };
   // The storage does not count the attempt for which `cancelOnFailure` has cancelled the job.
   const attempts = attemptEntries(history, job.attempts + (failure ? 1 : 0));
   const rows = new StepEntries(job, saved, running);
@@ -67,7 +71,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...signals.filter(({ name }) => !RESERVED_SIGNALS.has(name)).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...gapEntries(history, known),
-    ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job, steps)),
+    ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, history, steps)),
   ];
   // The sort is stable, so entries of the same millisecond keep the order above.
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
@@ -90,8 +94,8 @@ function waitValue({ value }: Saved): WaitValue {
   return Object(value) as WaitValue;
 }
 
-function claimsOf(job: JobRecord, saved: readonly Saved[]): Claim[] {
-  const claims = new Map<number, Claim>(saved.flatMap(({ note }) => (note ? [[note.claimedAt, note]] : [])));
+function claimsOf(job: JobRecord, recorded: readonly Claim[]): Claim[] {
+  const claims = new Map(recorded.map((claim) => [claim.claimedAt, claim]));
   const { startedAt, runAt, attempts } = job;
   if (startedAt !== null && !claims.has(startedAt)) {
     const attempt = hasJustFailed(job) && !isRequeue(job.error!) ? attempts : attempts + 1;
@@ -110,21 +114,37 @@ function isRequeue({ code }: RecordedError): boolean {
   return code === 'hung' || code === 'lease_expired';
 }
 
-/** The errors divide the job's life into attempts. They are numbered backward, because a retry resets the counter and old errors are dropped. */
-function attemptEntries({ job, claims, errors }: History, failed: number): TimelineEntry[] {
+/** The errors and the stops, ordered by time. A run that an outage has stopped also loses its lease, and that error is left out. */
+function runEndings({ claims, errors, stops }: History): (RecordedError | StoppedRun)[] {
+  const expiries = stops
+    .filter(({ cause }) => cause === 'outage')
+    .map(({ claimedAt }) => {
+      const nextClaimAt = claims.find((claim) => claim.claimedAt > claimedAt)?.claimedAt ?? Infinity;
+      return errors.find(({ code, at }) => code === 'lease_expired' && at > claimedAt && at <= nextClaimAt);
+    });
+  return [...errors.filter((error) => !expiries.includes(error)), ...stops].sort((a, b) => a.at - b.at);
+}
+
+/** The endings divide the job's life into attempts. They are numbered backward, because a retry resets the counter and old errors are dropped. */
+function attemptEntries(history: History, failed: number): TimelineEntry[] {
+  const { job, claims, stops } = history;
+  const endings = runEndings(history);
   const startOf = (attempt: number, from = 0, to = Infinity): number | null =>
     claims.find((claim) => claim.claimedAt >= from && claim.claimedAt <= to && (attempt < 1 || claim.attempt === attempt))?.claimedAt ??
     null;
-  const entries = errors.map((error, i): TimelineEntry => {
-    const failedSince = errors.slice(i).filter((later) => !isRequeue(later)).length;
+  const entries = endings.map((ending, i): TimelineEntry => {
+    const failedSince = endings.slice(i).filter((later) => 'code' in later && !isRequeue(later)).length;
     const attempt = failed - failedSince + 1;
-    const times = { startedAt: startOf(attempt, errors[i - 1]?.at, error.at), finishedAt: error.at };
-    return { kind: 'attempt', status: 'failed', ...times, ...(attempt > 0 && { attempt }), error: error.message, place: error.place };
+    const run = { startedAt: startOf(attempt, endings[i - 1]?.at, ending.at), finishedAt: ending.at, ...(attempt > 0 && { attempt }) };
+    if ('code' in ending) return { kind: 'attempt', status: 'failed', ...run, error: ending.message, place: ending.place };
+    const { cause, claimedAt, process } = ending;
+    const stop = { stoppedBy: cause, place: process, ...(cause === 'shutdown' && { interrupted: true }) };
+    return { kind: 'attempt', status: 'cancelled', ...run, startedAt: run.startedAt ?? claimedAt, ...stop };
   });
-  if (job.starts === 0 || hasJustFailed(job)) return entries;
+  if (job.starts === 0 || hasJustFailed(job) || stops.some(({ claimedAt }) => claimedAt === job.startedAt)) return entries;
   const attempt = failed + 1;
   const status = job.state === 'done' || job.state === 'cancelled' ? job.state : 'running';
-  return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, errors.at(-1)?.at), finishedAt: job.finishedAt, attempt }];
+  return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, endings.at(-1)?.at), finishedAt: job.finishedAt, attempt }];
 }
 
 function waitEntry(history: History, saved: Saved, children: TimelineChildren | undefined): TimelineEntry {
@@ -189,16 +209,21 @@ function receivedEntry({ name: signal, seq, at }: StoredSignal, saved: readonly 
 }
 
 /** Explains the time before each known claim that no step or wait accounts for. */
-function gapEntries({ job, claims, errors }: History, steps: readonly TimelineEntry[]): TimelineEntry[] {
+function gapEntries({ job, claims, errors, stops }: History, steps: readonly TimelineEntry[]): TimelineEntry[] {
   const backoffs = steps.reduce((sum, { attempt = 1 }) => sum + attempt - 1, 0) + Number(steps.some(isInBackoff));
-  const waits = backoffs + steps.filter(({ kind, name }) => WAITS.includes(kind) && name !== undefined).length;
+  const shutdowns = stops.filter(({ cause }) => cause === 'shutdown').length;
+  const waits = shutdowns + backoffs + steps.filter(({ kind, name }) => WAITS.includes(kind) && name !== undefined).length;
   // The error of the last delivery precedes no claim, even if it has the same millisecond.
   const retried = hasJustFailed(job) ? errors.slice(0, -1) : errors;
   const activity = [job.createdAt, ...retried.map(({ at }) => at), ...steps.map(({ finishedAt }) => finishedAt ?? Infinity)];
   const isFullyTimed = steps.every(({ startedAt }) => startedAt !== null);
   return claims.flatMap(({ claimedAt, queuedMs }, i) => {
+    // The records of earlier runs may have been overwritten.
+    if (job.starts > MAX_STOPPED_RUNS && claimedAt === Math.min(...stops.map((stop) => stop.claimedAt))) return [];
     const dueAt = claimedAt - queuedMs;
-    const idleAt = Math.max(claims[i - 1]?.claimedAt ?? job.createdAt, ...activity.filter((at) => at < claimedAt || at === dueAt));
+    const previousAt = claims[i - 1]?.claimedAt ?? job.createdAt;
+    const stoppedAt = stops.filter((stop) => stop.claimedAt < claimedAt).map(({ at }) => at);
+    const idleAt = Math.max(previousAt, ...stoppedAt, ...activity.filter((at) => at < claimedAt || at === dueAt));
     const gaps: TimelineEntry[] = [];
     const add = (kind: TimelineKind, reason: TimelineEntry['reason'], startedAt: number, finishedAt: number): void => {
       if (reason && finishedAt - startedAt >= MIN_GAP_MS) gaps.push({ kind, status: 'done', reason, startedAt, finishedAt });
@@ -218,12 +243,13 @@ function isInBackoff({ kind, status }: TimelineEntry): boolean {
 }
 
 /** What a job is waiting for, unless it is in a sleep or waits for children or a signal. */
-async function currentWait(storage: StorageAdapter, job: JobRecord, steps: readonly TimelineEntry[]): Promise<TimelineEntry[]> {
+async function currentWait(storage: StorageAdapter, { job, stops }: History, steps: readonly TimelineEntry[]): Promise<TimelineEntry[]> {
   const { state, waitsFor, group, startedAt, createdAt, runAt } = job;
   const lastAt = Math.max(
     createdAt,
     startedAt ?? 0,
     job.error?.at ?? 0,
+    ...stops.map(({ at }) => at),
     ...steps.map((step) => (step.kind === 'step' ? step.finishedAt : step.startedAt) ?? 0),
   );
   const queued = { kind: 'queued', status: 'waiting', startedAt: Math.max(lastAt, runAt), finishedAt: null } as const;

@@ -67,6 +67,8 @@ export class Delivery implements ContextPort {
   cancelRequested = false;
   /** Whether the lease could not be renewed in time, so that another worker may have the job by now (R8). */
   isInDoubt = false;
+  /** Whether the lease has run out because this process was blocked, and not because of an outage. */
+  wasBlocked = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
   /** The longest silence that a heartbeat of the process has reported for this run. */
@@ -183,6 +185,7 @@ export class Delivery implements ContextPort {
     this.leaseUntilMs = sentAtMs + leaseMs;
     // A renewal that has waited for the storage may be older than a lease.
     this.isInDoubt &&= this.leaseUntilMs <= this.clock.monoMs();
+    this.wasBlocked &&= this.isInDoubt;
   }
 
   /** The time since the handler started, or null if it has not started. */

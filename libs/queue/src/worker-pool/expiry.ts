@@ -3,7 +3,8 @@ import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@or
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
 import { RESERVED } from '../saved/reserved.js';
-import { firstSaved } from '../saved/saved-values.js';
+import { savedValues } from '../saved/saved-values.js';
+import { isStoppedRun } from '../saved/stopped-runs.js';
 import type { PoolSettings } from './pool-options.js';
 
 /** Matches the whole message of an expiry. A new error code would be unreadable for version 0.3. */
@@ -41,7 +42,9 @@ async function hasStarted(storage: StorageAdapter, job: JobRecord): Promise<bool
   const { id, state, starts, error, earlierErrors = [], log } = job;
   if (!storage.capabilities.steps) return error !== null || starts > (state === 'active' ? 1 : 0);
   if (log.length > 0 || [error, ...earlierErrors].some((failure) => failure !== null && failure.code !== 'lease_expired')) return true;
-  return (await firstSaved(storage, id, { of: 'steps' })) !== undefined;
+  // A run can be stopped in its middleware, before the handler is called.
+  for await (const page of savedValues(storage, id, { of: 'steps', limit: 1 })) if (!page.every(isStoppedRun)) return true;
+  return false;
 }
 
 /** Call this just before a job that can expire reaches its handler. If it resolves with false, release the job instead. It never rejects. */

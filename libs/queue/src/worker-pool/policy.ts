@@ -63,6 +63,8 @@ export const POLICY = {
   settle: {
     /** An outcome is given up after a lease, once a storage that works has rejected it this many times. */
     maxRejections: 5,
+    /** How long a release waits for the record of its stop. Both must fit into `finalSettleMs`. */
+    recordStopMs: 300,
     /** Hundreds of jobs can fail at once, so each kind of warning is logged at most this often per job type. */
     warnEveryMs: 60_000,
     /** The delay of a job that this process cannot run, if claims cannot filter by type and would deliver the job again at once. */

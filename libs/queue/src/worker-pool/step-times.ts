@@ -14,8 +14,8 @@ export interface StepRun {
 export class StepTimes {
   /** The step whose error has left the handler. */
   culprit: string | undefined;
-  /** How many values are on their way to the storage. */
-  saving = 0;
+  /** The values that are on their way to the storage, oldest first. */
+  readonly saving = new Set<{ readonly key: string; readonly send: () => Promise<void> }>();
   /** Whether the handler is doing work that its next cursor will record. */
   awaitsCursor = false;
   /** Both maps are indexed by storage key. A step leaves `#unsaved` when its value is saved. */
@@ -73,7 +73,7 @@ export class StepTimes {
 
   /** Whether a value is still to be saved. A step counts only within its timeout. */
   get isBusy(): boolean {
-    return this.awaitsCursor || this.saving > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
+    return this.awaitsCursor || this.saving.size > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
   }
 
   running(): StepRun[] {

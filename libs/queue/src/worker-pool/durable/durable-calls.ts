@@ -245,13 +245,17 @@ export class DurableCallHandler {
 
   async #save(delivery: Delivery, key: string, text: string, place?: StepPlace): Promise<void> {
     const note = isReserved(key) ? undefined : delivery.times.note(key, place);
-    delivery.times.saving++;
+    const write = { key, send: (): Promise<void> => this.storage.save(delivery.job, key, text, { note }) };
+    const { saving } = delivery.times;
+    assertActive(delivery);
+    saving.add(write);
     try {
-      await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
+      await this.#retrying(delivery, write.send);
+      saving.delete(write);
     } catch (error) {
+      // This comes first, because abandoning the delivery sends the remaining values again.
+      saving.delete(write);
       this.#rethrow(delivery, error);
-    } finally {
-      delivery.times.saving--;
     }
   }
 
@@ -392,6 +396,6 @@ function assertCanWait({ isCompleted }: Delivery, kind: StoredKind, name: string
   if (isCompleted) throw new InvalidArgumentError('name', `${waitCall(kind, name)} cannot be called after ctx.complete`);
 }
 
-export function assertActive({ isActive, job }: Delivery): void {
+function assertActive({ isActive, job }: Delivery): void {
   if (!isActive) throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished`);
 }

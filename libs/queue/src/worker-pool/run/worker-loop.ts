@@ -22,7 +22,7 @@ import type { DeliveryEvents } from '../delivery-events.js';
 import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
 import type { ChildStore } from '../durable/child-store.js';
-import { assertActive, DurableCallHandler } from '../durable/durable-calls.js';
+import { DurableCallHandler } from '../durable/durable-calls.js';
 import { findExpired } from '../expiry.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
@@ -406,9 +406,11 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 
   /** In an outage, a delivery is in doubt before its lease expires. Any other delivery outlasts its lease only if timers could not run. */
-  #warnIfBlocked({ job, leaseUntilMs, isInDoubt }: Delivery): void {
+  #warnIfBlocked(delivery: Delivery): void {
+    const { job, leaseUntilMs, isInDoubt } = delivery;
     const { clock, leaseMs, deliveryEvents } = this.settings;
     if (isInDoubt || !leasesExpire(this.storage.capabilities) || clock.monoMs() <= leaseUntilMs) return;
+    delivery.wasBlocked = true;
     const message =
       `${jobLabel(job)} outlasted its lease of ${leaseMs} ms because the event loop was blocked or the process was suspended, ` +
       "so another worker may take the job. Move blocking code to a handler module with runIn: 'thread', or raise leaseMs";
@@ -441,11 +443,7 @@ function contextCalls(settler: Settler, { deliveryEvents, log }: PoolSettings, d
     warnOnce: async ({ job }, { topic, message }) =>
       deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true }),
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
-    complete: async (delivery, completion) => {
-      // The release of a waiting or interrupted job may still be on its way, so the storage could accept this call.
-      if (delivery.isWorkflow) assertActive(delivery);
-      await settler.complete(delivery, completion);
-    },
+    complete: (delivery, completion) => settler.complete(delivery, completion),
   };
 }
 

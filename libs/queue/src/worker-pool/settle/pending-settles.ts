@@ -1,4 +1,4 @@
-import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { hasCode, leasesExpire, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { StorageLatency } from '../storage-latency.js';
 import { inWords, jobLog } from '../../logging/log.js';
@@ -42,6 +42,8 @@ export class PendingSettles {
   readonly #sizeByQueue = new Map<string, number>();
   #isClosed = false;
   readonly #retries = new Set<() => void>();
+  /** The settles that wait behind a barrier. Each delivery has its own `JobRecord`. */
+  readonly #waiting = new Map<JobRecord, Settle[]>();
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -61,7 +63,23 @@ export class PendingSettles {
 
   add(settle: Settle): void {
     this.#count(settle, 1);
-    this.#send(settle);
+    const waiting = this.#waiting.get(settle.job);
+    if (waiting) waiting.push(settle);
+    else this.#send(settle);
+  }
+
+  /** Adds a write that needs the lease. The later settles of its delivery wait for it, and are then sent one at a time. */
+  addBarrier(settle: Settle): void {
+    this.add(settle);
+    if (!this.#waiting.has(settle.job)) this.#waiting.set(settle.job, []);
+  }
+
+  /** Retries a write that no outcome depends on. It is not counted as pending, and its failure is not logged. */
+  tryInBackground(send: () => Promise<void>, earlier?: Failures): void {
+    send().catch((error: unknown) => {
+      const failures = this.#countFailure(error, earlier);
+      if (!this.#isHopeless(error, failures)) this.#later(failures, () => this.tryInBackground(send, failures));
+    });
   }
 
   /** Stops retrying. Unconfirmed jobs run again when their lease expires, or after the next start. */
@@ -80,7 +98,7 @@ export class PendingSettles {
       },
       (error: unknown) => {
         if (this.#isFinal(settle, error)) this.#done(settle);
-        else this.#retry(settle, error, this.#countFailure(failures));
+        else this.#retry(settle, error, this.#countFailure(error, failures));
       },
     );
   }
@@ -101,12 +119,14 @@ export class PendingSettles {
     return this.#isClosed && hasCode(error, 'not_open');
   }
 
-  #countFailure(earlier?: Failures): Failures {
+  #countFailure(error: unknown, earlier?: Failures): Failures {
     const { claims } = this;
     const failures = earlier ?? { total: 0, firstAtMs: this.settings.clock.monoMs(), whileWritable: 0, afterClaims: 0, claims };
     failures.total++;
-    failures.whileWritable = this.storage.health().writable ? failures.whileWritable + 1 : 0;
-    if (failures.claims !== claims) failures.afterClaims++;
+    // A lock is released eventually. It counts only if the results pile up, because claims keep succeeding.
+    const isBusy = hasCode(error, 'storage_busy');
+    failures.whileWritable = !isBusy && this.storage.health().writable ? failures.whileWritable + 1 : 0;
+    if (failures.claims !== claims && (!isBusy || this.#size > LIMITS.claim)) failures.afterClaims++;
     failures.claims = claims;
     return failures;
   }
@@ -115,29 +135,37 @@ export class PendingSettles {
    * The error code cannot tell an outage from a rejection, because a missing privilege is also `storage_unavailable`. Claims count as evidence
    * too. Otherwise a storage that delivers jobs but stores no outcome would fill the memory with results.
    */
-  #isHopeless({ firstAtMs, whileWritable, afterClaims }: Failures): boolean {
+  #isHopeless(error: unknown, { firstAtMs, whileWritable, afterClaims }: Failures): boolean {
+    if (this.#isClosed || !isTransient(error)) return true;
     const { clock, leaseMs } = this.settings;
     const isRejected = Math.max(whileWritable, afterClaims) >= POLICY.settle.maxRejections;
     return isRejected && leasesExpire(this.storage.capabilities) && clock.monoMs() >= firstAtMs + leaseMs;
   }
 
   #retry(settle: Settle, error: unknown, failures: Failures): void {
-    const { clock, random, leaseMs } = this.settings;
     const log = jobLog(this.settings.log, settle.job);
-    if (this.#isClosed || !isTransient(error) || this.#isHopeless(failures)) {
+    if (this.#isHopeless(error, failures)) {
       log.error(`gave up storing the outcome of job ${settle.job.id} after ${failures.total} tries: ${inWords(error)}`);
       return this.#done(settle);
     }
     if (failures.total === 1) log.warn(`cannot store the outcome of job ${settle.job.id}, and will try again: ${inWords(error)}`);
+    this.#later(failures, () => this.#send(settle, failures));
+  }
+
+  #later(failures: Failures, retry: () => void): void {
+    const { clock, random, leaseMs } = this.settings;
     // Nothing renews the lease of a finished job, so its outcome must arrive as soon as a renewal would.
     const cancel = clock.setTimer(Math.min(storageRetryMs(failures.total, random), leaseMs / 3), () => {
       this.#retries.delete(cancel);
-      this.#send(settle, failures);
+      retry();
     });
     this.#retries.add(cancel);
   }
 
   #done(settle: Settle): void {
+    const next = this.#waiting.get(settle.job)?.shift();
+    if (next) this.#send(next);
+    else this.#waiting.delete(settle.job);
     if (this.#count(settle, -1) === 0) this.onEmpty();
   }
 

@@ -1,4 +1,4 @@
-import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage/core';
+import { backoffDelayMs, InvalidArgumentError, LIMITS, OrchdError, type AnyTransaction } from '@orchd/storage/core';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage/core';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient } from '../../backoff/storage-retry.js';
@@ -23,6 +23,7 @@ import { cleanUpResultWriter } from './clean-up-result.js';
 import { planInvalidPayload, type InvalidPayloadPlan } from './invalid-payloads.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
 import { Refusals } from './refusals.js';
+import { StopWriter } from './stop-writer.js';
 
 /** A delivered job, and its handler if this process has one. */
 export interface Delivered {
@@ -55,6 +56,7 @@ const STATEFUL_SCHEMA =
 export class Settler {
   readonly #events: DeliveryEvents;
   readonly #refusals: Refusals;
+  readonly #stops: StopWriter;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -68,9 +70,11 @@ export class Settler {
   ) {
     this.#events = settings.deliveryEvents;
     this.#refusals = new Refusals(storage);
+    this.#stops = new StopWriter(storage, settings, pending);
   }
 
   settle(delivery: Delivery, outcome: Outcome): void {
+    if (outcome.kind !== 'returned' || delivery.cancelRequested) this.#stops.keepFinishedSteps(delivery);
     switch (outcome.kind) {
       case 'returned':
         if (delivery.job.cleanUp) return this.#finishCleanUp(delivery, outcome.value);
@@ -93,6 +97,9 @@ export class Settler {
       throw new InvalidArgumentError('transaction', 'is missing. Without one, return the result from the handler');
     const { job } = delivery;
     if (job.cleanUp) throw new InvalidArgumentError('complete', 'cannot be used in onCancel. Use step.complete inside a step');
+    // The handler may have stopped early, and the storage accepts the ack until the job's release has arrived (R8).
+    if (delivery.isActive ? delivery.isStoppable && delivery.cancelRequested : delivery.isStoppable || delivery.isWorkflow)
+      throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished or was stopped, so it cannot complete the job`);
     const { text, losses } = resultText(result, LIMITS.text);
     this.#logResultLosses(delivery, losses);
     if (delivery.hasProgress) {
@@ -223,8 +230,9 @@ export class Settler {
     }
     const message = explainAbandonment(delivery, reason, this.settings);
     jobLog(this.settings.log, job).warn(`${jobLabel(job)} was taken from its worker: ${message}`);
-    // After `lease_lost` another process may own the job, so nothing is sent to the storage.
-    if (reason === 'timeout') this.#fail(delivery, { code: 'timeout', message });
+    // After `lease_lost` another process may own the job, so it is not settled.
+    if (reason === 'lease_lost') this.#stops.recordOutage(delivery);
+    else if (reason === 'timeout') this.#fail(delivery, { code: 'timeout', message });
     else if (reason === 'hung' && (this.#isSpent(delivery) || (cancelsOnFailure(delivery) && job.requeues >= job.maxRequeues)))
       this.#fail(delivery, { code: 'hung', message });
     else if (reason === 'hung') this.#requeue(delivery, message);
@@ -385,6 +393,7 @@ export class Settler {
   /** Releases a job whose handler has run. After a shutdown new code may continue it, and `ctx.version` must know how far it got. */
   #handBack(delivery: Delivery, inMs: number, after?: Promise<unknown>): void {
     const saving = delivery.signals.isDraining ? this.#saveCulprits(delivery, 'unsaved') : undefined;
+    if (delivery.signals.isDraining && inMs === 0) this.#stops.recordShutdown(delivery);
     this.release(delivery.job, inMs, delivery.cancelRequested, saving ? Promise.all([saving, after]) : after);
   }
 

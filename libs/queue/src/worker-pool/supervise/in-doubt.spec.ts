@@ -1,4 +1,4 @@
-// What happens to a delivery whose lease cannot be renewed in time, and to the result of a handler that was asked to stop (R8).
+// What happens to a delivery whose lease cannot be renewed in time (R8).
 import { jest } from '@jest/globals';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import { OrchdError } from '@orchd/storage';
@@ -9,7 +9,7 @@ import type { HandlerOptions } from '../../handler/handler.js';
 import { traceJobs } from '../../otel/index.js';
 import { latch } from '../durable/workflow.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
-import { PoolFixture, turns, until } from '../pool.fixture.js';
+import { PoolFixture, turns } from '../pool.fixture.js';
 
 const LEASE_MS = 9000;
 const DOWN = new OrchdError('storage_unavailable', 'no connection');
@@ -99,16 +99,6 @@ describe('in an outage of three leases', () => {
     await recover();
     expect(await f.inState(id, 'done')).toMatchObject({ starts: 1 });
     expect(f.logged.filter((line) => /blocked|gave up/.test(line))).toEqual([]);
-  });
-
-  it.each(Object.keys(LISTENING))('%s that has read its signal is stopped in time, and its result is ignored', async (kind) => {
-    await start();
-    await LISTENING[kind]!();
-    await outage(LEASE_MS - 500);
-    expect(busy()).toBe(0);
-    await recover();
-    await finish();
-    await expectUndecided();
   });
 
   it.each(Object.keys(LISTENING))('%s that has read its signal continues with stopInOutage: false', async (kind) => {
@@ -233,36 +223,23 @@ it('gives up results that an unwritable storage rejects while it keeps deliverin
   expect(f.logged).toContainEqual(expect.stringContaining(`gave up storing the outcome of job ${id}`));
 });
 
-describe('a handler that returns when its signal fires', () => {
-  it.each(Object.keys(LISTENING))('does not overtake the failure of its timeout: %s', async (kind) => {
-    await start({ timeoutMs: 1000 });
-    await LISTENING[kind]!();
-    f.storage.hang('nack');
-    await pass(1000);
-    await finish();
-    await expectUndecided();
-  });
+it('a handler that returns on its signal does not finish a job whose cancellation the storage has lost', async () => {
+  await start();
+  await run((ctx) => listening(ctx.signal));
+  await f.queue.pause('default');
+  jest.spyOn(f.storage, 'extend').mockResolvedValue(['cancel_requested']);
+  await pass(LEASE_MS / 3);
+  await finish();
+  expect(await f.record(id)).toMatchObject({ state: 'ready', attempts: 0 });
+});
 
-  it('does not finish a job whose cancellation the storage has lost', async () => {
-    await start();
-    await run((ctx) => listening(ctx.signal));
-    await f.queue.pause('default');
-    jest.spyOn(f.storage, 'extend').mockResolvedValue(['cancel_requested']);
-    await pass(LEASE_MS / 3);
-    await finish();
-    expect(await f.record(id)).toMatchObject({ state: 'ready', attempts: 0 });
-  });
-
-  it('saves no value for its step, so a retry after a cancellation does the work', async () => {
-    await start();
-    await LISTENING['a step']!();
-    await f.queue.cancel(id);
-    await finish();
-    await f.inState(id, 'cancelled');
-    await f.queue.retry(id);
-    await until(async () => (await f.record(id)).state === 'done', 'the retry');
-    expect(await f.record(id)).toMatchObject({ result: 'false' });
-  });
+it('keeps a result for as long as the storage is busy, even while other jobs are delivered', async () => {
+  await start();
+  f.storage.fail('ack', new OrchdError('storage_busy', 'lock timeout'));
+  await run(() => 'kept');
+  for (let second = 0; second < 20; second++) await f.enqueue('job').then(() => pass(1000));
+  await recover();
+  expect(await f.record(id)).toMatchObject({ state: 'done', starts: 1 });
 });
 
 it('rejects a string as stopInOutage', async () => {

@@ -1,0 +1,20 @@
+// Many streams end quietly when their signal fires, so a step can return half a value. Rejecting such a value could repeat finished work.
+import { reportLoss, type ContextPort } from './context-port.js';
+import type { StepFrame } from './scheduler.js';
+
+/** Describes what has fired a signal that the step may be using, if anything has. */
+export function interruptionOf(frame: StepFrame): string | undefined {
+  const { signals } = frame.port;
+  if (signals.isCancelled && signals.hasReadContextSignal) return 'a cancellation';
+  for (let step: StepFrame | undefined = frame; step?.port === frame.port; step = step.outer) {
+    if (step.ownSignal?.aborted) return signals.forSteps.aborted ? 'a cancellation' : 'its timeout';
+    if (step.hasReadShutdown && signals.isDraining) return 'ctx.shutdown had fired';
+  }
+  return undefined;
+}
+
+export function warnOfLateValue(port: ContextPort, name: string, interruption: string): void {
+  const line = `step '${name}' returned after ${interruption}, so its saved value may be incomplete`;
+  port.log(line);
+  reportLoss(port, `late value: ${line}. If the step can stop early, call signal.throwIfAborted() before it returns`);
+}
