@@ -2,7 +2,7 @@
 export const MEANING = `**orchd's zero does not apply to every handler.** It applies to:
 
 - inline handlers that never read an abort signal, such as \`ctx.signal\`;
-- jobs that finished during the outage, unless orchd had already stopped their handler;
+- jobs and steps that finished during the outage, unless orchd had already stopped their handler;
 - all handlers with \`stopInOutage: false\`.
 
 By default, a handler that has read an abort signal is stopped shortly before its lease expires, and its job runs again. So is a handler in

@@ -23,8 +23,7 @@ const PARAMETER = /(^|[?&#])([\w.%[\]-]{1,64})=([^\s&#"']+)/g;
 const HEADER = /\b((?:authorization|cookie|api[_-]?key|(?:auth|access)[_-]token)\\?["']?: ?\\?["']?)[^\r\n"'\\]+/gi;
 const AUTH_SCHEME = /\b(Bearer|Basic) (?![a-z]+(?![\w.~+/=-]))[\w.~+/=-]{6,}/g;
 
-/** Returns true if a header, parameter or field with this name is likely to hold a credential. */
-export function isSecretName(name: string): boolean {
+function isSecretName(name: string): boolean {
   const snakeCase = name.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/%5[BD]|[^a-z\d]/gi, '_');
   return SECRET_NAME.test(snakeCase.toLowerCase()) && !/idempotency/i.test(name);
 }

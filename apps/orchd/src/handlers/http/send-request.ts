@@ -1,4 +1,4 @@
-import { isSecretName, maskerFor } from '@orchd/api/display';
+import { maskerFor } from '@orchd/api/display';
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { HttpHost } from '../../config/settings.js';
@@ -23,6 +23,8 @@ const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const MAX_REDIRECTS = 5;
 /** This much of a response is kept as the result of the job. */
 const BODY_BYTES = 16 * 1024;
+/** These headers are not forwarded to another origin. */
+const CREDENTIALS = /^(authorization|cookie|proxy-authorization)$/i;
 
 /** Sends a request and follows redirects, checking and logging each one. Rejects with an `OutboundRefusal` or a network error. */
 export async function sendRequest(
@@ -71,7 +73,7 @@ function redirected(request: OutboundRequest, status: number, location: string):
   const url = new URL(location, request.url);
   const drops = status === 303 || (status < 303 && request.method === 'POST' && !hasMoved(status, request.url, url));
   const kept = Object.entries(request.headers).filter(([name]) => {
-    if (url.origin !== request.url.origin && isCredential(name)) return false;
+    if (url.origin !== request.url.origin && CREDENTIALS.test(name)) return false;
     return !(drops && /^content-/i.test(name));
   });
   const headers = Object.fromEntries(kept);
@@ -84,11 +86,6 @@ function hasMoved(status: number, from: URL, to: URL): boolean {
   if (from.pathname !== to.pathname) return status === 301 && from.pathname.replace(/\/$/, '') === to.pathname.replace(/\/$/, '');
   // A form often responds with a 302 to the home page of another site.
   return from.origin !== to.origin && (status === 301 || to.pathname !== '/');
-}
-
-/** A signature is valid for only one body, and the receiver of that body needs it. */
-function isCredential(header: string): boolean {
-  return isSecretName(header) && !/sig(nature)?\b/i.test(header);
 }
 
 /** Shows only the origin, because a path or a query can hold a secret that no pattern recognizes, as Slack's webhook URLs do. */
