@@ -63,6 +63,7 @@ function entryName({ kind, status, name, reason, attempt, signal, children, erro
       return [REASONS[reason!]];
     case 'attempt':
       if (error?.startsWith('expired: ')) return ['Expired'];
+      if (name !== undefined) return ['Clean-up', name];
       return [attempt === undefined ? 'An earlier attempt' : `Attempt ${attempt}`];
     case 'received':
       if (error !== undefined) return [`Signal ${signal}`, `received, skipped as invalid by ${name}`];

@@ -7,6 +7,7 @@ import { WARN_ONCE, withSchemas } from '../handler/with-schemas.js';
 import type { Job } from '../job/job.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
+import { warnOfLateValue } from './late-values.js';
 import { noteSignalRead, runningStep } from './scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
@@ -124,5 +125,11 @@ export class DeliveryContext implements WorkflowContext {
   readonly heartbeat = (): void => this.#port.heartbeat();
   readonly progress = (percent: number, note?: string): void => this.#port.reportProgress(percent, note);
   readonly log = (line: string): void => this.#port.log(line);
-  readonly complete = (completion: Completion<AnyTransaction>): Promise<void> => this.#port.call('complete', completion);
+  readonly complete = (completion: Completion<AnyTransaction>): Promise<void> => {
+    const step = runningStep();
+    // The line is logged first, because the transaction locks the job.
+    if (step?.ownSignal?.aborted && !this.#port.signals.signal.aborted)
+      warnOfLateValue(this.#port, 'a step called ctx.complete', 'its timeout');
+    return this.#port.call('complete', completion);
+  };
 }

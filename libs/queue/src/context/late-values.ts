@@ -13,8 +13,8 @@ export function interruptionOf(frame: StepFrame): string | undefined {
   return undefined;
 }
 
-export function warnOfLateValue(port: ContextPort, name: string, interruption: string): void {
-  const line = `step '${name}' returned after ${interruption}, so its saved value may be incomplete`;
+export function warnOfLateValue(port: ContextPort, event: string, interruption: string): void {
+  const line = `${event} after ${interruption}, so its saved value may be incomplete`;
   port.log(line);
   reportLoss(port, `late value: ${line}. If the step can stop early, call signal.throwIfAborted() before it returns`);
 }

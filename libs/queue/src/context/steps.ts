@@ -153,7 +153,7 @@ export class Steps {
       for (const write of frame.beforeSave.splice(0)) await write();
       this.#reserveTurn(call);
       const json = await log.save('step', name, value, transaction);
-      if (interruption) warnOfLateValue(port, name, interruption);
+      if (interruption) warnOfLateValue(port, `step '${name}' returned`, interruption);
       return json;
     };
     try {

@@ -13,13 +13,17 @@ export interface StoppedRun extends Pick<StepNote, 'claimedAt' | 'queuedMs' | 'a
   /** When the run was stopped, by the storage's clock. */
   readonly at: number;
   readonly process: string;
+  readonly inCleanUp?: true;
 }
 
 export function stoppedRunValue(job: JobRecord, cause: StoppedRun['cause'], ranMs: number, process: string): { key: string; text: string } {
   const claimedAt = job.startedAt!;
   const queuedMs = Math.max(0, claimedAt - job.runAt);
   const run: StoppedRun = { cause, claimedAt, queuedMs, attempt: job.attempts + 1, at: claimedAt + Math.floor(ranMs), process };
-  return { key: `${RESERVED_PREFIXES.stopped}${job.starts % MAX_STOPPED_RUNS}`, text: stringify(run) };
+  return {
+    key: `${RESERVED_PREFIXES.stopped}${job.starts % MAX_STOPPED_RUNS}`,
+    text: stringify({ ...run, inCleanUp: job.cleanUp && true }),
+  };
 }
 
 export function isStoppedRun({ name }: SavedValue): boolean {

@@ -67,6 +67,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     { kind: 'enqueued', status: 'done', startedAt: job.createdAt, finishedAt: job.createdAt },
     ...before,
     ...attempts,
+    ...stops.filter(({ inCleanUp }) => inCleanUp).map((stop) => ({ ...stopEntry(stop), name: 'onCancel' })),
     ...steps.filter(({ startedAt }) => startedAt === null),
     ...signals.filter(({ name }) => !RESERVED_SIGNALS.has(name)).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
@@ -122,7 +123,9 @@ function runEndings({ claims, errors, stops }: History): (RecordedError | Stoppe
       const nextClaimAt = claims.find((claim) => claim.claimedAt > claimedAt)?.claimedAt ?? Infinity;
       return errors.find(({ code, at }) => code === 'lease_expired' && at > claimedAt && at <= nextClaimAt);
     });
-  return [...errors.filter((error) => !expiries.includes(error)), ...stops].sort((a, b) => a.at - b.at);
+  return [...errors.filter((error) => !expiries.includes(error)), ...stops.filter(({ inCleanUp }) => !inCleanUp)].sort(
+    (a, b) => a.at - b.at,
+  );
 }
 
 /** The endings divide the job's life into attempts. They are numbered backward, because a retry resets the counter and old errors are dropped. */
@@ -137,14 +140,18 @@ function attemptEntries(history: History, failed: number): TimelineEntry[] {
     const attempt = failed - failedSince + 1;
     const run = { startedAt: startOf(attempt, endings[i - 1]?.at, ending.at), finishedAt: ending.at, ...(attempt > 0 && { attempt }) };
     if ('code' in ending) return { kind: 'attempt', status: 'failed', ...run, error: ending.message, place: ending.place };
-    const { cause, claimedAt, process } = ending;
-    const stop = { stoppedBy: cause, place: process, ...(cause === 'shutdown' && { interrupted: true }) };
-    return { kind: 'attempt', status: 'cancelled', ...run, startedAt: run.startedAt ?? claimedAt, ...stop };
+    return { ...stopEntry(ending), ...run, startedAt: run.startedAt ?? ending.claimedAt };
   });
-  if (job.starts === 0 || hasJustFailed(job) || stops.some(({ claimedAt }) => claimedAt === job.startedAt)) return entries;
+  if (job.starts === 0 || hasJustFailed(job) || stops.some(({ claimedAt, inCleanUp }) => claimedAt === job.startedAt && !inCleanUp))
+    return entries;
   const attempt = failed + 1;
   const status = job.state === 'done' || job.state === 'cancelled' ? job.state : 'running';
   return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, endings.at(-1)?.at), finishedAt: job.finishedAt, attempt }];
+}
+
+function stopEntry({ cause, claimedAt, at, process }: StoppedRun): TimelineEntry {
+  const entry = { kind: 'attempt', status: 'cancelled', startedAt: claimedAt, finishedAt: at, stoppedBy: cause, place: process } as const;
+  return cause === 'shutdown' ? { ...entry, interrupted: true } : entry;
 }
 
 function waitEntry(history: History, saved: Saved, children: TimelineChildren | undefined): TimelineEntry {

@@ -75,7 +75,7 @@ describe('a redirected POST', () => {
 
   it('is logged without the parts of the URL that can hold secrets', async () => {
     const { job, other } = await post('/in', 302, '//you:one@OTHER/two?code=three#four');
-    expect(job!.log).toEqual([`302 redirect: GET to http://${other}, without the body, content-type`]);
+    expect(job!.log).toEqual([`302 redirect: GET to http://${other}, without the body or content-type`]);
   });
 
   it('is logged but not sent if the host is not allowed', async () => {

@@ -92,7 +92,7 @@ function hasMoved(status: number, from: URL, to: URL): boolean {
 function redirectText(status: number, from: OutboundRequest, to: OutboundRequest): string {
   const dropped = Object.keys(from.headers).filter((name) => !(name in to.headers));
   if (from.body !== to.body) dropped.unshift('the body');
-  return `${status} redirect: ${to.method} to ${to.url.origin}${dropped.length > 0 ? `, without ${dropped.join(', ')}` : ''}`;
+  return `${status} redirect: ${to.method} to ${to.url.origin}${dropped.length > 0 ? `, without ${dropped.join(' or ')}` : ''}`;
 }
 
 async function readBodyStart(message: IncomingMessage): Promise<string> {

@@ -244,6 +244,14 @@ describe('a step that returns after a signal has fired', () => {
   });
 });
 
+it("marks the job's log if a step calls ctx.complete after its own timeout", async () => {
+  await start();
+  await run((ctx) => ctx.step('one', (step) => REACTIONS.returns!(step).then(() => ctx.complete({ transaction })), { timeoutMs: 1000 }));
+  await pass(1000);
+  await finish();
+  expect(await f.record(id)).toMatchObject({ state: 'done', log: [expect.stringContaining('ctx.complete after its timeout')] });
+});
+
 describe('the timeline', () => {
   const entries = async () => (await f.queue.timeline(id))!.entries.slice(1);
 
@@ -295,6 +303,15 @@ describe('the timeline', () => {
       { ...row, attempt: 1 },
       { status: 'done', attempt: 1 },
     ]);
+  });
+
+  it('attributes an interrupted clean-up to onCancel', async () => {
+    await start();
+    await run((ctx) => ctx.waitForSignal('never'), { onCancel: () => work.promise });
+    await shutDown();
+    await f.queue.cancel(id);
+    await deploy();
+    expect((await entries()).filter(({ stoppedBy }) => stoppedBy)).toMatchObject([{ name: 'onCancel' }]);
   });
 
   it('does not let a slow record hold back the release, or a late result overtake it', async () => {
