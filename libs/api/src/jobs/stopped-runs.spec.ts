@@ -1,5 +1,5 @@
-import { toTimelineDto } from '../jobs/job-responses.js';
-import { entryText } from './timeline-wording.js';
+import { toTimelineDto } from './job-responses.js';
+import { entryText } from '../display/index.js';
 
 it.each([
   [{ stoppedBy: 'shutdown', interrupted: true }, 'interrupted by a shutdown of web-1'],
