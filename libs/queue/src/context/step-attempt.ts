@@ -54,14 +54,31 @@ export async function runAndSave(
   return committed ?? ('thrown' in outcome ? outcome : { thrown: new Error(`the transaction of step '${name}' was not committed`) });
 }
 
+const followers = new WeakMap<AbortSignal, AbortController[]>();
+
+/**
+ * Returns a controller that also aborts when `source` does. Node 20 never frees a signal from `AbortSignal.any` that has a listener. The
+ * followers of a source share one listener, because Node warns about more than ten.
+ */
+function following(source: AbortSignal): AbortController {
+  if (!followers.has(source)) {
+    followers.set(source, []);
+    source.addEventListener('abort', () => followers.get(source)!.forEach((follower) => follower.abort(source.reason)));
+  }
+  const controller = new AbortController();
+  if (source.aborted) controller.abort(source.reason);
+  else followers.get(source)!.push(controller);
+  return controller;
+}
+
 /** Calls `run` with a signal that fires after the timeout, if there is one, or when the delivery is interrupted. */
 export async function withTimeout(port: ContextPort, timeoutMs: number, run: (signal: AbortSignal) => unknown): Promise<unknown> {
   if (timeoutMs === 0) return run(port.signals.forSteps);
-  const timeout = new AbortController();
+  const timeout = following(port.signals.forSteps);
   const reason = savedError({ name: 'TimeoutError', message: `took longer than ${timeoutMs} ms (timeoutMs of the step)` });
   const cancel = port.setTimer(timeoutMs, () => timeout.abort(reason));
   try {
-    return await run(AbortSignal.any([port.signals.forSteps, timeout.signal]));
+    return await run(timeout.signal);
   } catch (error) {
     throw causesOf(error).includes(reason) ? reason : error;
   } finally {

@@ -4,6 +4,7 @@ import { InvalidArgumentError } from './errors.js';
 import type { DeleteOptions, JobFilters, JobUpdate } from './job-management.js';
 import { JOB_ERROR_CODES, JOB_STATES, LIMITS, type JobError, type JobState } from './job-record.js';
 import { checkMeta } from './new-job.js';
+import { ownString } from './own-string.js';
 import type { StorageCapabilities } from './storage-status.js';
 import { SAVED_KINDS } from './storage-types.js';
 import type { ClaimRequest, ExtendRequest, LeaseHolder, ListQuery, NackDisposition, PrunePolicy, SavedQuery } from './storage-types.js';
@@ -79,7 +80,7 @@ export function checkNack(disposition: NackDisposition): void {
 /** Rejects an unknown code. The message is only read by people, so it is truncated and made well-formed instead of being rejected. */
 export function checkError(error: JobError): JobError {
   checkChoice('error.code', error.code, JOB_ERROR_CODES);
-  const message = shortenMessage(String(error.message)).toWellFormed();
+  const message = ownString(shortenMessage(String(error.message)).toWellFormed());
   return error.place ? { code: error.code, message, place: shortenLocation(String(error.place)) } : { code: error.code, message };
 }
 
@@ -93,7 +94,7 @@ function shortenMessage(message: string): string {
 /** Returns a single line that fits the limit without splitting a character. */
 function shortenLocation(location: string): string {
   const line = location.replace(/\p{Cc}/gu, ' ').toWellFormed();
-  return line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(LIMITS.placeBytes)).read);
+  return ownString(line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(LIMITS.placeBytes)).read));
 }
 
 export function checkSave({ largeSaves }: StorageCapabilities, name: string, text: string): void {

@@ -4,6 +4,7 @@ import type { JobGroup } from './composition.js';
 import { InvalidArgumentError, OrchdError } from './errors.js';
 import { newJobId } from './job-id.js';
 import { LIMITS, type BackoffBounds, type JobMeta, type Lease } from './job-record.js';
+import { ownString } from './own-string.js';
 import { DEFAULT_BACKOFF } from './retries.js';
 import type { StorageCapabilities } from './storage-status.js';
 import type { CheckedJob, NewJob } from './storage-types.js';
@@ -42,11 +43,10 @@ export function checkNewJob(job: NewJob): CheckedJob {
   if (job.delayMs !== undefined && runAt !== null) throw new InvalidArgumentError('runAt', 'cannot be combined with delayMs');
   checkDuration('delayMs', delayMs);
   if (runAt !== null) checkInteger('runAt', runAt, 0, Number.MAX_SAFE_INTEGER);
-  if (dedupeKey !== null) checkKey('dedupeKey', dedupeKey);
   if (fingerprint !== null) checkText('fingerprint', fingerprint);
   if (job.parent !== undefined) checkId('parent', job.parent);
   return {
-    id: job.id ?? newJobId(),
+    id: job.id === undefined ? newJobId() : ownString(job.id),
     hasNewId: job.id === undefined,
     queue: job.queue,
     type: job.type,
@@ -58,7 +58,7 @@ export function checkNewJob(job: NewJob): CheckedJob {
     maxRequeues: checkInteger('maxRequeues', job.maxRequeues ?? DEFAULTS.maxRequeues, 0, LIMITS.attempts),
     timeoutMs: checkDuration('timeoutMs', job.timeoutMs ?? 0),
     backoff: job.backoff === undefined ? DEFAULT_BACKOFF : checkBackoff(job.backoff),
-    dedupeKey,
+    dedupeKey: dedupeKey === null ? null : checkKey('dedupeKey', dedupeKey),
     fingerprint,
     meta: job.meta === undefined ? undefined : checkMeta(job.meta),
     group: job.group === undefined ? undefined : checkGroup(job.group),
@@ -97,7 +97,7 @@ export function checkMeta(meta: JobMeta): JobMeta | undefined {
     if (!META_NAME_PATTERN.test(name)) throw new InvalidArgumentError('meta', `must have names that match ${META_NAME_PATTERN.source}`);
     checkText(`meta.${name}`, value, LIMITS.metaValue);
   }
-  return entries.length === 0 ? undefined : Object.freeze(Object.fromEntries(entries));
+  return entries.length === 0 ? undefined : Object.freeze(Object.fromEntries(entries.map(([name, value]) => [name, ownString(value)])));
 }
 
 function checkBackoff(backoff: BackoffBounds): BackoffBounds {

@@ -1,5 +1,6 @@
 // What the storages share about saved values. The rules are R26, R40 and R41 in docs/internals/rules.md.
 import { OrchdError } from './errors.js';
+import { ownString } from './own-string.js';
 import type { SavedValue } from './storage-types.js';
 
 /** A page takes no further value once it has this size. */
@@ -16,8 +17,7 @@ export const CLEAN_UP_VALUE = 'orchd:cleanup';
 /** Shortens a step whose whole value has this size, without splitting a surrogate pair. */
 export function startOfStep(step: SavedValue, bytes: number): SavedValue {
   const start = step.text!.slice(0, SAVED_START_CHARS + 1);
-  // A slice would keep the whole value in memory.
-  return { ...step, text: structuredClone(start.isWellFormed() ? start : start.slice(0, -1)), omitted: true, bytes };
+  return { ...step, text: ownString(start.isWellFormed() ? start : start.slice(0, -1)), omitted: true, bytes };
 }
 
 /** Creates the error with which `redrive` rejects a cancelled job that has a `cleanUp`. */

@@ -1,6 +1,7 @@
 // The types and arguments of signals. Their rules are R37 and R38 in docs/internals/rules.md.
 import { InvalidArgumentError, OrchdError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';
+import { ownString } from './own-string.js';
 import type { SignalWait, Transaction, TransactionOption } from './storage-types.js';
 import { checkFlag, checkInteger, checkKey, checkObject, checkPattern, checkText } from './value-checks.js';
 
@@ -54,7 +55,7 @@ export function checkSignal(name: string, text: string, { key }: SignalOptions<u
   checkText('value', text);
   const bytes = Buffer.byteLength(text);
   if (bytes > LIMITS.savedBytes) throw new InvalidArgumentError('value', `must not exceed ${LIMITS.savedBytes} bytes, but has ${bytes}`);
-  return { name, text, key: key === undefined ? null : checkKey('key', key) };
+  return { name: ownString(name), text, key: key === undefined ? null : checkKey('key', key) };
 }
 
 export function checkSignalQuery(query: SignalQuery): CheckedSignalQuery {
@@ -75,7 +76,7 @@ export function hideGeneratedKey(signal: StoredSignal): StoredSignal {
 export function checkSignalWait(wait: SignalWait): SignalWait {
   checkObject('forSignal', wait);
   checkPattern('forSignal.name', wait.name, SIGNAL_NAME_PATTERN);
-  return { name: wait.name, seen: checkInteger('forSignal.seen', wait.seen, 0, LIMITS.signals) };
+  return { name: ownString(wait.name), seen: checkInteger('forSignal.seen', wait.seen, 0, LIMITS.signals) };
 }
 
 /** Creates the error with which `signal` rejects a job that will not run again. */

@@ -17,6 +17,7 @@ import {
 } from './job-management.js';
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
 import { checkEnqueue } from './new-job.js';
+import { ownString } from './own-string.js';
 import { scanPending, type PendingJobs } from './pending-jobs.js';
 import { checkSignal, checkSignalQuery, checkSignalWait, hideGeneratedKey } from './signals.js';
 import type { SignalOptions, SignalQuery, StoredSignal } from './signals.js';
@@ -372,7 +373,9 @@ export abstract class StorageAdapter extends StorageCoordination {
    * shortens an existing hold, and resolves when the pause is durable. It requires the `groupHolds` capability.
    */
   pauseGroup(queue: string, key: string, { forMs = LIMITS.durationMs }: PauseOptions = {}): Promise<void> {
-    return this.call(() => this.doPauseGroup(checkQueue(queue), checkKey('key', key), checkInteger('forMs', forMs, 1, LIMITS.durationMs)));
+    return this.call(() =>
+      this.doPauseGroup(ownString(checkQueue(queue)), checkKey('key', key), checkInteger('forMs', forMs, 1, LIMITS.durationMs)),
+    );
   }
 
   /** Clears the hold of a group, whatever its reason. Resolves when that is durable, even if the group was not held. */

@@ -1,4 +1,5 @@
 import { checkScheduleChange, checkScheduleQuery } from './arguments.js';
+import { ownString } from './own-string.js';
 import { checkBroadcast, checkKind, checkRecordChange, checkRecordQuery } from './shared-records.js';
 import type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 import { StorageBackend } from './storage-backend.js';
@@ -36,7 +37,7 @@ export abstract class StorageCoordination extends StorageBackend {
   changeSchedule(change: ScheduleChange): Promise<boolean> {
     return this.call(() => {
       checkScheduleChange(this.capabilities, change);
-      return this.doChangeSchedule(change);
+      return this.doChangeSchedule({ ...change, name: ownString(change.name) });
     });
   }
 
@@ -52,7 +53,7 @@ export abstract class StorageCoordination extends StorageBackend {
   changeRecord(change: RecordChange): Promise<boolean> {
     return this.call(() => {
       checkRecordChange(change);
-      return this.doChangeRecord(change);
+      return this.doChangeRecord({ ...change, name: ownString(change.name) });
     });
   }
 

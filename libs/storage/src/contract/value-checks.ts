@@ -1,6 +1,7 @@
 // Validates arguments and options, for every package. Each check throws an InvalidArgumentError for the given field.
 import { InvalidArgumentError, rephrased } from './errors.js';
 import { LIMITS, type Lease } from './job-record.js';
+import { ownString } from './own-string.js';
 
 /** The format of a job id (R13). */
 export const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
@@ -47,10 +48,11 @@ export function fitsUtf8(text: string, maxBytes: number): boolean {
   return text.length <= maxBytes && new TextEncoder().encode(text).length <= maxBytes;
 }
 
+/** Returns a copy of the key that is safe to keep in memory. */
 export function checkKey(field: string, key: string): string {
   checkText(field, key);
   if (key.length === 0 || key.length > LIMITS.key) throw new InvalidArgumentError(field, `must have 1..${LIMITS.key} characters`);
-  return key;
+  return ownString(key);
 }
 
 export function checkObject(field: string, value: object): void {

@@ -208,6 +208,8 @@ export class FamilyIndex {
   link(child: JobEntry, parent: Owner): void {
     const family = this.ensure(parent);
     child.keys!.parentLink = family;
+    // The id in the request may be part of a large string.
+    child.keys!.parent = family.id;
     family.references++;
     family.setOpen(child, !isFinal(child.state));
   }

@@ -1,5 +1,6 @@
 import type { BackoffBounds, CheckedJob, GroupRate, JobGroup, JobRecord, JobState } from '../contract/index.js';
 import { LIMITS, type LeaseHolder, type RecordedError, type WaitReason } from '../contract/index.js';
+import { ownString } from '../contract/own-string.js';
 import { copyExtras, EXTRA_FIELDS, hasExtras, type FieldsIn, type JobExtras } from './job-fields.js';
 import { isStored, type StoredText } from './stored-text.js';
 
@@ -292,7 +293,7 @@ export class KnownOptions {
   #types = 0;
 
   of({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff }: JobOptions): JobOptions {
-    const known = this.#queues.get(queue)?.get(type) ?? this.#remember(queue, type);
+    const known = this.#queues.get(queue)?.get(type) ?? this.#remember(ownString(queue), ownString(type));
     const last = known[priority];
     if (
       last?.maxAttempts === maxAttempts &&
@@ -303,7 +304,15 @@ export class KnownOptions {
     ) {
       return last;
     }
-    return (known[priority] = { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff });
+    return (known[priority] = {
+      queue: last?.queue ?? ownString(queue),
+      type: last?.type ?? ownString(type),
+      priority,
+      maxAttempts,
+      maxRequeues,
+      timeoutMs,
+      backoff,
+    });
   }
 
   #remember(queue: string, type: string): LastOptions {

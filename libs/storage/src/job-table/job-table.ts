@@ -2,6 +2,7 @@ import { backoffDelayMs, jobTakesNoSignals, LIMITS, OrchdError, tooManySignals }
 import type { NewSignal, SignalWait } from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
 import type { JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../contract/index.js';
+import { ownString } from '../contract/own-string.js';
 import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/saved-values.js';
 import { REQUEUE_MESSAGES } from '../contract/retries.js';
 import { EnqueuePlanner, type EnqueuePlan } from './enqueue-plan.js';
@@ -193,7 +194,8 @@ export class JobTable {
   report(id: string, progress: JobProgress | undefined, log: readonly string[]): Events.ProgressEvent {
     const entry = this.jobs.get(id)!;
     const detail = entry.ensureDetail();
-    const update = { progress: progress ?? detail.progress, log: mergeLog(detail.log, log) };
+    const copy = progress?.note ? { ...progress, note: ownString(progress.note) } : progress;
+    const update = { progress: copy ?? detail.progress, log: mergeLog(detail.log, log) };
     return this.jobs.decided(entry, { kind: 'note', id, epoch: entry.epoch, ...update });
   }
 
@@ -201,7 +203,12 @@ export class JobTable {
   save(lease: Lease, name: string, text: string, note?: string): Events.SaveEvent {
     this.#assertHeld(lease);
     const { id, createdAt } = this.jobs.get(lease.id)!;
-    return this.jobs.save({ kind: 'save', id, createdAt, value: { name, state: null, text, ...(note !== undefined && { note }) } });
+    return this.jobs.save({
+      kind: 'save',
+      id,
+      createdAt,
+      value: { name: ownString(name), state: null, text, ...(note !== undefined && { note }) },
+    });
   }
 
   // Signals -------------------------------------------------------------------------------------------------------------------------
@@ -213,7 +220,7 @@ export class JobTable {
     if (box?.isRepeat(signal)) return null;
     if (isPrunable(entry) || entry.keys?.emptied) throw jobTakesNoSignals(entry);
     if (box && box.entries.length >= LIMITS.signals) throw tooManySignals(id);
-    return { kind: 'signal', id, createdAt: entry.createdAt, signal: { ...signal, seq: box?.nextSeq ?? 1, at: now.wall } };
+    return { kind: 'signal', id: entry.id, createdAt: entry.createdAt, signal: { ...signal, seq: box?.nextSeq ?? 1, at: now.wall } };
   }
 
   /** Stores a prepared signal, and wakes its job if the job is waiting for it (R38). */

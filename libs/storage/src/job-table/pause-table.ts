@@ -1,4 +1,5 @@
 import { InvalidArgumentError, LIMITS } from '../contract/index.js';
+import { ownString } from '../contract/own-string.js';
 import type { Now, PauseEvent, TimedPause } from './job-event.js';
 
 interface Pause {
@@ -38,7 +39,8 @@ export class PauseTable {
     if (this.current(now).size >= LIMITS.pausedQueues && restMs === 0)
       throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);
     this.#wasUsed = true;
-    this.#pauses.set(queue, { untilMono: now.mono + forMs, timed: forMs === Infinity ? null : [queue, now.wall + forMs, forMs] });
+    const name = ownString(queue);
+    this.#pauses.set(name, { untilMono: now.mono + forMs, timed: forMs === Infinity ? null : [name, now.wall + forMs, forMs] });
     return this.toEvent();
   }
 

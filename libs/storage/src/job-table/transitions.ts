@@ -1,5 +1,6 @@
 import { keptLogLines } from '../contract/arguments.js';
 import { EMPTIED_PAYLOAD, fitsSavedValue, LIMITS, type JobState, type RecordedError } from '../contract/index.js';
+import { ownString } from '../contract/own-string.js';
 import type { JobEntry } from './job-entry.js';
 import type { CancelEvent, ClaimEvent, Now, ProgressEvent, SettleEvent } from './job-event.js';
 
@@ -125,10 +126,10 @@ function applyFinish(entry: JobEntry, moment: { at: number; mono: number }): voi
 
 /** Returns the latest log lines, each truncated to the limit. */
 export function mergeLog(kept: readonly string[], added: readonly string[]): readonly string[] {
-  return added.length === 0 ? kept : [...kept, ...keptLogLines(added)].slice(-LIMITS.logLines);
+  return added.length === 0 ? kept : [...kept, ...keptLogLines(added).map(ownString)].slice(-LIMITS.logLines);
 }
 
 /** Earlier errors keep only the start of their message. */
 function withEarlier(errors: readonly RecordedError[], last: RecordedError): readonly RecordedError[] {
-  return [...errors, { ...last, message: last.message.slice(0, EARLIER_MESSAGE).toWellFormed() }].slice(-LIMITS.earlierErrors);
+  return [...errors, { ...last, message: ownString(last.message.slice(0, EARLIER_MESSAGE).toWellFormed()) }].slice(-LIMITS.earlierErrors);
 }

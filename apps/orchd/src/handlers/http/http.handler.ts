@@ -41,15 +41,21 @@ export class HttpHandler implements Handler<unknown> {
   async #send(payload: HttpPayload, ctx: WorkflowContext): Promise<OutboundResponse> {
     const stopBeating = this.#ticker.subscribe(() => ctx.heartbeat());
     const timeout = AbortSignal.timeout(payload.timeoutMs);
-    const signal = AbortSignal.any([ctx.signal, timeout]);
+    // Node 20 never frees a signal from `AbortSignal.any` that has a listener.
+    const request = new AbortController();
+    const sources = [ctx.signal, timeout];
+    const abort = (): void => request.abort(ctx.signal.reason ?? timeout.reason);
+    for (const source of sources) source.addEventListener('abort', abort);
+    if (ctx.signal.aborted) abort();
     const { body } = payload;
     const text = typeof body === 'string' || body === null ? body : JSON.stringify(body);
     try {
-      return await sendRequest({ ...payload, body: text }, this.allowed, signal, (line) => ctx.log(line));
+      return await sendRequest({ ...payload, body: text }, this.allowed, request.signal, (line) => ctx.log(line));
     } catch (error) {
       if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message);
       throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms`) : error;
     } finally {
+      for (const source of sources) source.removeEventListener('abort', abort);
       stopBeating();
     }
   }

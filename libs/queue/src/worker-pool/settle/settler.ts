@@ -1,5 +1,6 @@
 import { backoffDelayMs, InvalidArgumentError, LIMITS, OrchdError, type AnyTransaction } from '@orchd/storage/core';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage/core';
+import { ownString } from '@orchd/storage/internal';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient } from '../../backoff/storage-retry.js';
 import { failureText, shortLocation, stackFrames } from '../../handler/failure-text.js';
@@ -195,7 +196,7 @@ export class Settler {
     if (requested?.verb === 'rateLimit') return this.#rateLimit(delivery, requested.inMs, requested.scope);
     if (requested?.verb === 'snooze' && requested.isInterrupted) return this.#interrupted(delivery);
     if (requested?.verb === 'snooze') return this.#snooze(delivery, requested.inMs);
-    const message = failureText(thrown, LIMITS.errorMessage);
+    const message = ownString(failureText(thrown, LIMITS.errorMessage));
     if (requested?.verb === 'discard' && requested.isInvalidPayload) return this.#invalidPayload(delivery, message, thrown);
     this.#fail(delivery, { code: requested?.verb === 'discard' ? 'discarded' : 'failed', message }, thrown);
   }
