@@ -73,6 +73,9 @@ spec:
                 secretKeyRef: { name: orchd-api, key: token }
             - name: ORCHD_SHUTDOWN_GRACE_MS
               value: '25000'
+            # Dead jobs are kept forever by default. Uncomment this to delete them after 30 days, including existing ones.
+            # - name: ORCHD_KEEP_DEAD_MS
+            #   value: 30d
             # This directory holds the files of the ConfigMap `orchd-handlers`, and is empty if that does not exist.
             - name: ORCHD_HANDLERS
               value: /handlers
@@ -219,6 +222,9 @@ spec:
                 secretKeyRef: { name: orchd-api, key: token }
             - name: ORCHD_SHUTDOWN_GRACE_MS
               value: '25000'
+            # Dead jobs are kept forever by default. Uncomment this to delete them after 30 days, including existing ones.
+            # - name: ORCHD_KEEP_DEAD_MS
+            #   value: 30d
             - name: ORCHD_HANDLERS
               value: /handlers
           ports:
