@@ -4,6 +4,7 @@ import type { Run } from '../connection/postgres-connections.js';
 import { NOW, prepare } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
 import { DEAD, FINISHED } from '../old-snapshots/bookmarks.sql.js';
+import { TRY_TUNE_VACUUM } from '../schema/vacuum-settings.sql.js';
 
 const finished = (bookmark: string): string => `${FINISHED} AND turn >= ${bookmark}::bigint`;
 const dead = (bookmark: string): string => `${DEAD} AND turn >= ${bookmark}::bigint`;
@@ -135,6 +136,7 @@ interface Survey {
  */
 export class PostgresPruner {
   #survey: Survey | null = null;
+  #tuning: Promise<unknown> | null = null;
 
   constructor(
     private readonly run: Run,
@@ -149,6 +151,8 @@ export class PostgresPruner {
     if (rules.length > 1) await this.#extendSpans(survey, bookmarks);
     let deleted = 0;
     for (const rule of rules) if (deleted < LIMITS.prune) deleted += await this.#pruneRule(rule, survey, bookmarks, LIMITS.prune - deleted);
+    // Only workers prune, and in the background, so no start or job waits for this. If it fails, the next process tries again.
+    await (this.#tuning ??= this.run(TRY_TUNE_VACUUM).catch(() => undefined));
     return deleted;
   }
 

@@ -5,6 +5,7 @@ import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js'
 import { grants, LOCK_SCHEMAS } from './migrations.js';
 import { copyPrivileges } from './objects.sql.js';
 import { CLEAN_UP_VERSION, READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
+import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 
 const when = (condition: string, ...statements: string[]): string =>
   `IF ${condition} THEN EXECUTE $step$\n${statements.join(';\n').trim()}\n$step$; END IF;`;
@@ -51,6 +52,7 @@ DO $migration$ BEGIN
 ${inSchema(steps.join('\n\n'), schema)}
 
 END $migration$;
+${inSchema(TUNE_VACUUM, schema)};
 ${grantTo === undefined ? '' : grants(schema, grantTo)}
 COMMIT;
 `;

@@ -9,6 +9,7 @@ import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
 import { upgradeSchema } from './schema-upgrade.js';
 import { CLEAN_UP_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 import { MIGRATED_VERSIONS } from '../../../moving/storage-site.js';
 import { assertNotMigrated } from '../moving/marker.js';
 
@@ -77,6 +78,8 @@ export function prepareSchema(database: Database): Promise<PreparedServer> {
 export async function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
   const { before, added } = await onServer(database, (client) => create(client, database.schema, grantTo));
   if (before && before < SCHEMA_VERSION) await upgradeSchema(database);
+  // Migrations take turns, because a GRANT fails if the table is altered at the same time.
+  if (before) await onServer(database, (client) => client.query(`${LOCK_SCHEMAS}; ${inSchema(TUNE_VACUUM, database.schema)}`));
   return { before, after: Math.max(before ?? 0, SCHEMA_VERSION), ...(before && added.length > 0 && { added }) };
 }
 

@@ -5,6 +5,7 @@ import { GROUP_HOLD_FUNCTIONS } from './group-hold-functions.sql.js';
 import { copyPrivileges, type SchemaObject } from './objects.sql.js';
 import { RECONCILE_FUNCTIONS } from './reconcile-functions.sql.js';
 import { SIGNAL_FUNCTIONS } from './signal-functions.sql.js';
+import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 
 export const SCHEMA_VERSION = 3;
 /** The version of the data once a job has a clean-up (R41). It is the highest one, and needs no change to the schema. */
@@ -160,4 +161,5 @@ export const CREATE_TABLES = [
   ...COMPOSITION_INDEXES.map(({ name, kind, definition }) => `CREATE ${kind} ${name} ON orchd.job ${definition}`),
   SET_VERSION_2,
   SET_VERSION_3,
+  TUNE_VACUUM,
 ].join(';\n');
