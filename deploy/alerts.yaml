@@ -36,6 +36,16 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is filling up: {{ $value | humanize1024 }}B free, now or projected in 12 hours'
           description: Free up space, or keep fewer finished jobs (--keep-finished, --keep-dead-ms).
 
+      - alert: OrchdStorageFills
+        expr: max by (storage) (orchd_storage_memory_used_ratio) >= 0.75
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The storage uses {{ $value | humanizePercentage }} of its memory limit'
+          description: >-
+            {{ with printf "topk(1, orchd_jobs{storage=%q})" $labels.storage | query }}Most jobs are {{ first . | label "state" }}.{{ end }}
+            Delete dead jobs and set --keep-dead-ms, drain the backlog, or raise the limit. `orchd top` has the commands.
+
       - alert: OrchdWaitingJobsStuck
         expr: max by (storage) (orchd_storage_oldest_hint_seconds) > 60
         for: 2m

@@ -27,6 +27,23 @@ tests:
         }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 170m, exp_samples: [] }
 
+  - name: dead jobs fill one of two storages
+    interval: 1m
+    input_series:
+      - { series: 'orchd_storage_memory_used_ratio{storage="a"}', values: '0.8x10' }
+      - { series: 'orchd_storage_memory_used_ratio{storage="b"}', values: '0.74x10' }
+      - { series: 'orchd_jobs{storage="a",state="dead"}', values: '900x10' }
+      - { series: 'orchd_jobs{storage="a",state="done"}', values: '100x10' }
+      - { series: 'orchd_jobs{storage="b",state="ready"}', values: '5000x10' }
+    alert_rule_test:
+      - alertname: OrchdStorageFills
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, storage: a }
+            exp_annotations:
+              summary: The storage uses 80% of its memory limit
+              description: Most jobs are dead. Delete dead jobs and set --keep-dead-ms, drain the backlog, or raise the limit. `orchd top` has the commands.
+
   - name: a night on which everything breaks
     interval: 1m
     input_series:

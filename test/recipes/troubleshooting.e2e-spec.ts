@@ -1,7 +1,7 @@
 import { describe, expect, it, jest } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JobPageDto } from 'orchd/api';
+import type { JobPageDto, StatsDto } from 'orchd/api';
 import { Guide } from '../harness/guide.js';
 import { command, describeWith, eventually, JobClient, ROOT, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
@@ -338,5 +338,40 @@ describe('a damaged log', () => {
 
     const saved = await shell(section.source(1, 'sh'), {}, cwd).ready();
     expect((await saved.call('GET', '/jobs')).body).toMatchObject({ jobs: [{ id: 'first' }, { id: 'last' }] });
+  });
+});
+
+describeWith([REDIS], 'the storage is filling up', () => {
+  const redis = new RedisFixture();
+
+  it.each(['wal', 'redis'])('%s reports it in time, and the advised command makes room once it is full', async (storage) => {
+    await redis.server.do('CONFIG', 'SET', 'maxmemory', '30mb');
+    const where = storage === 'wal' ? ['--data-dir', orchd.folder()] : ['--redis-url', redis.server.url];
+    const flags = ['--port', '0', '--storage', storage, ...where, ...mailHandler("throw new Error('no such address');")];
+    const service = orchd.launchBare({ flags, env: { NODE_OPTIONS: '--max-old-space-size=120 --max-semi-space-size=2' } });
+    await service.ready();
+    const enqueue = async () =>
+      (await service.post('/jobs', { type: 'mail.send', payload: 'x'.repeat(400_000), max_attempts: 1 })).status < 300;
+    const stats = async () => (await service.call<StatsDto>('GET', '/stats')).body;
+    const share = async () => {
+      if (storage === 'wal') return (await stats()).storage.memory_used_ratio!;
+      return Number(/used_memory:(\d+)/.exec(String(await redis.server.do('INFO', 'memory')))![1]) / (30 * 2 ** 20);
+    };
+    const advice = guide.section('The storage is filling up').source(0, 'sh').trim();
+
+    await eventually('the warning', async () => {
+      while ((await share()) < 0.85) expect(await enqueue()).toBe(true);
+      return (await stats()).storage.memory_warning?.includes(advice);
+    });
+    expect(await outputOf('orchd top', service)).toContain('The storage is filling up');
+    expect((await service.call('GET', '/metrics')).body).toMatch(/^orchd_storage_memory_used_ratio 0\.[789]/m);
+
+    await eventually('a full storage', async () => {
+      while (await enqueue());
+      return (await outputOf('orchd top', service)).includes('The storage is full');
+    });
+    if (storage === 'wal') expect(await service.call('GET', '/readyz')).toMatchObject({ status: 200 });
+    await outputOf(`${advice} --yes`, service);
+    await eventually('room', async () => (await stats()).storage.memory_warning === undefined && enqueue());
   });
 });

@@ -18,3 +18,4 @@ export { BadSetting, environmentName, readVariable, withFlags } from './settings
 export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';
 export { unfinishedMove } from './moving/unfinished-moves.js';
+export { isFilling, memoryWarning } from './contract/memory-warning.js';

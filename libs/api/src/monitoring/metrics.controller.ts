@@ -36,6 +36,11 @@ const GAUGES: readonly Figure[] = [
   ['orchd_storage_bytes', 'Size of the WAL.', (_, { figures }) => figures.bytes],
   ['orchd_storage_live_bytes', 'Size of the WAL records that are still needed.', (_, { figures }) => figures.liveBytes],
   ['orchd_storage_disk_free_bytes', 'Free space on the disk that holds the WAL.', (_, { figures }) => figures.diskFreeBytes],
+  [
+    'orchd_storage_memory_used_ratio',
+    "Used share of the WAL's memory limit or of Redis's maxmemory. At 1, new jobs are rejected.",
+    (_, { figures }) => figures.memoryUsedRatio,
+  ],
   ['orchd_storage_fsync_p50_seconds', 'Median duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP50Ms)],
   ['orchd_storage_fsync_p99_seconds', '99th percentile duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP99Ms)],
   [

@@ -1,6 +1,7 @@
 import { Get, Req } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
 import { StorageAdapter } from '@orchd/storage/core';
+import { isFilling, memoryWarning } from '@orchd/storage/internal';
 import { ApiController } from '../http/api-controller.js';
 import { Snapshot } from './snapshot.js';
 import { maxStaleMs, NoStore } from './stale-counts.js';
@@ -70,6 +71,8 @@ export class StatsController {
         fsync_p50_ms: figures.fsyncP50Ms,
         fsync_p99_ms: figures.fsyncP99Ms,
         disk_free_bytes: figures.diskFreeBytes,
+        memory_used_ratio: figures.memoryUsedRatio,
+        memory_warning: isFilling(figures) ? memoryWarning(figures, counts) : undefined,
       },
       uptime_s: Math.round(process.uptime() * MS_PER_S) / MS_PER_S,
     };

@@ -75,6 +75,10 @@ export type StorageStatsDto = {
   fsync_p99_ms: Float | undefined;
   /** The free space on the disk that holds the WAL. */
   disk_free_bytes: number | undefined;
+  /** The used share of Redis's `maxmemory`, or of the WAL's memory limit without done and cancelled jobs. At 1, new jobs are rejected. */
+  memory_used_ratio?: Float;
+  /** Present from a share of 0.75. It describes which state has the most jobs, and what to do. */
+  memory_warning?: string;
 };
 
 /** Ready jobs of one queue and type that no worker of this process can run. */

@@ -15,6 +15,8 @@ export const LATE_MS = 60_000;
 const OLD_COUNTS_MS = 30_000;
 /** For a few minutes, a single large batch looks like a growing backlog. The alert OrchdJobsWait has the same threshold. */
 const BURST_MS = 300_000;
+/** A large job is rejected before the memory limit is completely used. */
+const FULL_FROM = 0.95;
 const MAX_ERRORS = 3;
 /** A longer list of groups may have been truncated, which could hide a group that is blocked. */
 const MAX_PACED_GROUPS = 4;
@@ -44,6 +46,9 @@ export function findProblems(facts: Facts): Problem[] {
       title: 'orchd is not accepting jobs',
       text: 'Its storage is not writable. See the service logs for the reason.',
     });
+  const isFull = (storage?.memory_used_ratio ?? 0) >= FULL_FROM;
+  const memory = storage?.memory_warning;
+  if (memory && isFull) found.push({ tone: 'dead', title: 'The storage is full or nearly full', text: memory });
   if (stats === null || ageMs > OLD_COUNTS_MS)
     found.push({
       tone: 'waiting',
@@ -80,6 +85,8 @@ export function findProblems(facts: Facts): Problem[] {
     else if (!isExplained) problem = fallingBehind(queue, facts) ?? heldByGroups(queue, facts);
     if (problem) found.push(problem);
   }
+  // This can last for weeks, so it must not hide an incident.
+  if (memory && !isFull) found.push({ tone: 'waiting', title: 'The storage is filling up', text: memory });
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
   found.push(...worst.filter((group) => !incidents.includes(group)).map((group) => fewDeaths(group, now)));
   return found;

@@ -9,6 +9,7 @@ import type { PeriodicService } from '../time/periodic-service.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import type { PoolCounters } from '../worker-pool/pool-snapshot.js';
 import { DeathWatch } from './death-watch.js';
+import { MemoryWatch } from './memory-watch.js';
 import { Pruner } from './pruner.js';
 import { Reaper } from './reaper.js';
 import { checkRetentionSupported, RetentionPublisher, withQueueLimits } from './shared-retention.js';
@@ -55,7 +56,7 @@ export class Maintenance {
     if (capabilities.maintained) return;
     if (schedules && capabilities.schedules) this.#addStoredScheduler(schedules);
     const readPolicy = () => publisher.published().then(() => withQueueLimits(storage, settings.keep));
-    if (prunes) this.#tasks.push(new Pruner(settings, storage, readPolicy));
+    if (prunes) this.#tasks.push(new Pruner(settings, storage, readPolicy), new MemoryWatch(settings, storage));
     if (leasesExpire(capabilities)) this.#tasks.push(new Reaper(settings, storage, extendOwnLeases, (jobs) => (counters.requeued += jobs)));
   }
 

@@ -124,6 +124,13 @@ export interface StorageFigures {
   /** The space that was available to this process on the storage's disk at the last check. */
   readonly diskFreeBytes?: number;
   /**
+   * The used share of the storage's memory limit. At 1, enqueues are rejected. On Redis the limit is `maxmemory`, if that is set. The
+   * write-ahead log does not count done and cancelled jobs, because it deletes them to make room.
+   */
+  readonly memoryUsedRatio?: number;
+  /** How many done and cancelled jobs were deleted to make room since the storage opened. It is present only if the storage does that. */
+  readonly deletedEarly?: number;
+  /**
    * On PostgreSQL, the age of the oldest change whose effect on groups, parents or unique keys has not been applied yet, or 0 if there is
    * none. It is normally below a second. While it grows, waiting jobs are not released.
    */

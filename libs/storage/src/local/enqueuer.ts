@@ -1,4 +1,11 @@
-import { OrchdError, type CheckedJob, type EnqueueOutcome, type ImportOutcome, type MovedJob } from '../contract/index.js';
+import {
+  OrchdError,
+  type CheckedJob,
+  type EnqueueOutcome,
+  type ImportOutcome,
+  type MovedJob,
+  type StorageFigures,
+} from '../contract/index.js';
 import { outcomesOf, type EnqueuePlan, type JobEntry, type JobTable, type Now } from '../job-table/index.js';
 import type { Journal, WriteReceipt } from './journal.js';
 
@@ -27,8 +34,14 @@ type Writes = Pick<EnqueuePlan, 'fresh' | 'replacements'>;
 export class LocalEnqueuer {
   /** The jobs with keys that are being written. The jobs of one call share their list of followers. */
   readonly #writing = new Map<JobEntry, Follower[]>();
+  #deletedEarly = 0;
 
   constructor(private readonly options: EnqueuerOptions) {}
+
+  get figures(): StorageFigures {
+    const { table, maxMemoryBytes } = this.options;
+    return { memoryUsedRatio: (table.jobs.memoryBytes - table.jobs.finishedBytes) / maxMemoryBytes, deletedEarly: this.#deletedEarly };
+  }
 
   /**
    * If the call repeats a job that is still being written, it waits for that write and fails if the write fails (R11). Otherwise it runs again
@@ -66,6 +79,7 @@ export class LocalEnqueuer {
     while (table.jobs.memoryBytes > memoryBytes) {
       const event = table.shrinkTo(memoryBytes);
       if (event === null) return;
+      this.#deletedEarly += event.ids.length;
       journal.append(event);
     }
   }

@@ -71,7 +71,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   health(): StorageHealth {
-    return this.#journal.health(this.lifecycle);
+    const health = this.#journal.health(this.lifecycle);
+    return this.lifecycle === 'open' ? { ...health, figures: { ...health.figures, ...this.#enqueuer.figures } } : health;
   }
 
   exportJobs(): JobExport {

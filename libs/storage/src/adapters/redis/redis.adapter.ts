@@ -22,6 +22,7 @@ import type { StoredSignal, Transaction, StorageExport } from '../../contract/in
 import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
+import { MemoryGauge } from './connection/memory-gauge.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
 import { SendWindow } from './connection/send-window.js';
@@ -59,6 +60,8 @@ const MAX_IN_FLIGHT = 6;
 const MAX_LISTINGS = 2;
 /** A read fails with `storage_slow` if Redis has not replied within this time (R14). */
 const READ_TIMEOUT_MS = 1000;
+/** How old the memory figure may be. Counts are shown with it, and a process that prunes only warns. */
+const MEMORY_AGE_MS = { counting: 1000, pruning: 60_000 };
 
 /**
  * Stores jobs in Redis, where any number of processes can share them. Every state transition is one atomic Lua script.
@@ -73,6 +76,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #names: KeyNames;
   readonly #connections: RedisConnections;
   readonly #outage: OutageGate;
+  readonly #memory: MemoryGauge;
   readonly #runner: ScriptRunner;
   readonly #reads: ReadCalls;
   /** Limits concurrent listings, because their replies can be large and all other replies queue behind them. */
@@ -117,6 +121,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const connections = this.#connections;
     const { commands, blocking, probe } = connections;
     this.#outage = connections.outage;
+    this.#memory = new MemoryGauge(commands, clock);
     this.#repair = new IndexRepair({ ...parts, client: commands });
 
     const window = new SendWindow(realClock, commandTimeout(options));
@@ -196,7 +201,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   health(): StorageHealth {
     const { lifecycle } = this;
     const { probe, broadcaster, openingStatus } = this.#connections;
-    const rest = { replay: null, figures: {}, missesBroadcasts: broadcaster.missesMessages };
+    const rest = { replay: null, figures: this.#memory.figures, missesBroadcasts: broadcaster.missesMessages };
     if (lifecycle === 'opening') return { state: lifecycle, writable: false, reason: openingStatus, ...rest };
     if (lifecycle !== 'open') return { state: lifecycle, writable: false, reason: `the storage is ${lifecycle}`, ...rest };
     const unwritable = probe.unwritable();
@@ -385,6 +390,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doCounts(): Promise<JobCounts> {
+    this.#memory.refresh(MEMORY_AGE_MS.counting);
     return this.#counts.get();
   }
 
@@ -445,6 +451,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
+    this.#memory.refresh(MEMORY_AGE_MS.pruning);
     return pruneJobs(this.#runner, policy);
   }
 

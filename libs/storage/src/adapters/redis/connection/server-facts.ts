@@ -22,7 +22,7 @@ export class UnfitServerError extends OrchdError {
 /** Redis 7.0 introduced the script flags that decide whether a script runs on a full server. Valkey reports 7.2.4. */
 const OLDEST = { text: '7.0', major: 7 };
 
-function infoFields(info: string): (name: string) => string {
+export function infoFields(info: string): (name: string) => string {
   const fields = new Map(info.split(/\r?\n/).map((line) => line.split(':', 2) as [string, string | undefined]));
   return (name) => fields.get(name) ?? '';
 }
