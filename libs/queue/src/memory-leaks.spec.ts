@@ -49,6 +49,7 @@ it('does not keep the large strings from which names, keys and messages were cut
     await queue.enqueue({ ...later, dedupeKey: cut('a-key-of-a-request'), group: { key: cut('the-key-of-a-group'), limit: 1 } });
     await queue.enqueue({ ...later, unique: { key: cut('the-key-of-a-unique-job') } });
     await queue.signal(cut('the-id-of-a-job'), cut('the-name-of-a-signal'), 1, { key: cut('the-key-of-a-signal') });
+    await queue.cancel(cut((await queue.enqueue(later)).id));
     await queue.pause(cut('a-queue-that-is-paused'));
     await queue.schedules.put(cut('the-name-of-a-schedule'), { type: later.type, everyMs: 86_400_000 });
     for (const type of ['report', 'wait']) await queue.enqueue({ type });

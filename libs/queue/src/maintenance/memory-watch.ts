@@ -32,7 +32,7 @@ export class MemoryWatch extends PeriodicService {
       this.#quietUntilMs.deleting = nowMs + WARN_EVERY_MS;
       this.log.warn(
         `The storage has reached its memory limit, and deletes done and cancelled jobs early (${deletedEarly} so far). Their dedupe keys ` +
-          "no longer apply, so a repeated request runs again. Delete dead jobs, or raise Node's --max-old-space-size.",
+          "no longer apply, so a repeated request runs again. Delete any dead jobs, or raise Node's --max-old-space-size.",
       );
     }
     if (isFilling(figures) && nowMs >= this.#quietUntilMs.filling) {

@@ -1,4 +1,5 @@
 import { ID_PATTERN, type Clock, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { ownString } from '@orchd/storage/internal';
 import { parseStored, type Job } from '../job/job.js';
 import { receivesBroadcasts } from '../time/periodic-service.js';
 import { NO_TOKEN, readDoneMessage, type DoneNotice } from './channels.js';
@@ -73,7 +74,7 @@ export class JobWaits implements WaitHost {
   enqueued({ id, created }: EnqueueOutcome, sentAtMs: number, isInTransaction: boolean, isIdGiven = false): void {
     this.#enqueued.add(id, sentAtMs);
     // A caller may reuse an id that only looks generated.
-    if (!created || isInTransaction || (isIdGiven && isGeneratedId(id))) this.#news.add(id);
+    if (!created || isInTransaction || (isIdGiven && isGeneratedId(id))) this.#news.add(ownString(id));
   }
 
   /** Call this when this process deletes a job. A later wait then reports at once that the job does not exist. */
@@ -185,7 +186,7 @@ export class JobWaits implements WaitHost {
     const call = notice && this.#calls.get(notice.token === NO_TOKEN ? id : notice.token);
     if (call) call.notice = notice;
     if (call && notice.result !== undefined) call.wait?.cancel();
-    this.#news.add(id);
+    this.#news.add(ownString(id));
     this.poller.wake(id);
   }
 }

@@ -4,8 +4,8 @@ import type { JobCounts, JobState, StorageFigures } from './index.js';
 const FILLING_FROM = 0.75;
 
 const ADVICE: Readonly<Record<JobState, string>> = {
-  dead: 'Retry them or run "orchd jobs delete --all --state dead", and set keepDeadMs (--keep-dead-ms)',
-  done: 'Run "orchd jobs delete --all --state done", which ends their dedupe keys, and lower keepFinished (--keep-finished)',
+  dead: 'If you need none of them, run "orchd jobs delete --all --state dead". Give the workers keepDeadMs (--keep-dead-ms)',
+  done: 'Run "orchd jobs delete --all --state done", which frees their dedupe keys, and lower keepFinished (--keep-finished)',
   cancelled: 'Run "orchd jobs delete --all --state cancelled", and lower keepFinished (--keep-finished)',
   ready: 'Resume paused queues, or add workers',
   delayed: 'Delete those that are no longer needed',
@@ -24,9 +24,9 @@ export function memoryWarning({ memoryUsedRatio = 0, deletedEarly }: StorageFigu
   const count = (state: JobState): string => counts[state].toLocaleString('en-US');
   const sentences = [
     `The storage uses ${Math.min(100, Math.round(100 * memoryUsedRatio))}% of its memory limit, and rejects new jobs at that limit.`,
-    counts[most] > 0 && `Most of the jobs that fill it are ${most} (${count(most)}). ${ADVICE[most]}.`,
+    counts[most] > 0 && `By number, most of the jobs that count toward it are ${most} (${count(most)}). ${ADVICE[most]}.`,
     // A few dead jobs can be larger than all the others, and nothing deletes them by default.
-    most !== 'dead' && counts.dead > 0 && `It also keeps dead jobs (${count('dead')}). ${ADVICE.dead}.`,
+    most !== 'dead' && counts.dead > 0 && `It also keeps dead jobs (${count('dead')}), which may be larger. ${ADVICE.dead}.`,
     makesRoom
       ? "For more room, raise Node's --max-old-space-size."
       : "For more room, raise the server's maxmemory, which counts other keys too.",

@@ -26,7 +26,8 @@ const REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
 
 const FULL =
   'Redis has reached its maxmemory limit. Raise maxmemory, or keep fewer finished jobs: lower keepFinished, or call ' +
-  "queue.purge({ states: ['done'] }). Deleting a job frees its id and dedupe key";
+  "queue.purge({ states: ['done'] }). Deleting a job frees its id and dedupe key. Dead jobs stay until they are deleted, and " +
+  '"orchd top" shows which state has the most jobs';
 
 /** Redis appends this to its reply to an unknown command. */
 const QUOTED_ARGUMENTS = /, with args beginning with:.*/;
