@@ -10,7 +10,7 @@
 #        kubectl create secret generic orchd-api --from-literal=token="$(openssl rand -hex 32)"
 #   3. For Redis, store its URL. Use Redis 7.0 or newer with `appendonly yes`, `appendfsync always`, `maxmemory-policy noeviction`:
 #        kubectl create secret generic orchd-redis --from-literal=url='redis://:password@redis:6379'
-#      To use PostgreSQL instead, set ORCHD_STORAGE to `postgres` below, and replace ORCHD_REDIS_URL with ORCHD_POSTGRES_URL.
+#      To use PostgreSQL instead, set ORCHD_STORAGE to `postgres` below, and replace ORCHD_REDIS_URL_FILE with ORCHD_POSTGRES_URL_FILE.
 #   4. Add your handlers, if any (docs/guides/threads.md), and run `kubectl rollout restart` after each change. If they need other packages,
 #      build them into an image `FROM orchd:0.9.0` and point ORCHD_HANDLERS at their directory.
 #        kubectl create configmap orchd-handlers --from-file=handlers/
@@ -62,11 +62,9 @@ spec:
           env:
             - name: ORCHD_STORAGE
               value: redis
-            - name: ORCHD_REDIS_URL
-              valueFrom:
-                secretKeyRef:
-                  name: orchd-redis
-                  key: url
+            # Unlike a variable, a mounted Secret is updated while the pod runs, so the password can rotate.
+            - name: ORCHD_REDIS_URL_FILE
+              value: /secrets/storage/url
             # Requests without this token get 401, except for the probes.
             - name: ORCHD_API_TOKEN
               valueFrom:
@@ -117,6 +115,9 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - name: storage-url
+              mountPath: /secrets/storage
+              readOnly: true
             - name: handlers
               mountPath: /handlers
               readOnly: true
@@ -124,6 +125,8 @@ spec:
             - name: tmp
               mountPath: /tmp
       volumes:
+        - name: storage-url
+          secret: { secretName: orchd-redis }
         - name: handlers
           configMap: { name: orchd-handlers, optional: true }
         - name: tmp

@@ -204,7 +204,7 @@ describe('deploy/orchd.yaml', () => {
     await help.exited;
     for (const object of workloads) {
       expect(object.spec.template.spec.enableServiceLinks).toBe(false);
-      for (const name of Object.keys(envOf(object))) expect(help.stdout).toMatch(new RegExp(`\\s${name}\\b`));
+      for (const name of Object.keys(envOf(object))) expect(help.stdout).toMatch(new RegExp(`\\s${name.replace(/_URL_FILE$/, '_URL')}\\b`));
     }
   });
 });

@@ -1,13 +1,16 @@
 // These imports load no database client.
-import { checkPostgresUrl, checkSchema, type SchemaMigration } from './adapters/postgres/postgres-options.js';
+import { checkPostgresUrl, checkSchema, splitPostgresUrl, type SchemaMigration } from './adapters/postgres/postgres-options.js';
 import { accessOptions, pemOf } from './adapters/redis/connection/access.js';
-import { parseRedisUrl } from './adapters/redis/connection/redis-url.js';
+import { parseRedisUrl, splitRedisUrl } from './adapters/redis/connection/redis-url.js';
 import { streamUrl } from './adapters/remote/stream-url.js';
 import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contract/index.js';
 import { upgradeAdapter } from './compat/older-adapters.js';
 import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageSettings } from './settings/storage.settings.js';
 import type { ResolvedStorageSettings } from './settings/storage.settings.js';
 import { whileOpen } from './contract/storage-backend.js';
+import { LoginFile } from './login/login-file.js';
+import { LoginFunction } from './login/login-function.js';
+import type { LoginSource } from './login/login-source.js';
 import type { StorageSite } from './moving/storage-site.js';
 import { warnAboutStrandedJobs } from './moving/stranded-jobs.js';
 
@@ -57,11 +60,11 @@ export async function createAdapter(resolved: ResolvedStorageSettings, settings:
     }
     case 'redis': {
       const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(explainMissing('ioredis', storage));
-      return new RedisStorageAdapter({ ...redisOptions(resolved), warn });
+      return new RedisStorageAdapter(redisOptions(resolved, warn));
     }
     case 'postgres': {
       const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));
-      return new PostgresStorageAdapter({ ...postgresOptions(resolved), warn });
+      return new PostgresStorageAdapter(postgresOptions(resolved, warn));
     }
   }
 }
@@ -75,23 +78,24 @@ export async function locateStorage(
   const { storage, dataDir, walSegmentBytes } = settings;
   if (storage === 'redis') {
     const { redisSite } = await import('./adapters/redis/moving/redis-site.js').catch(explainMissing('ioredis', storage));
-    return redisSite({ ...redisOptions(settings), warn }, signal);
+    return redisSite(redisOptions(settings, warn), signal);
   }
   if (storage === 'postgres') {
     const { postgresSite } = await import('./adapters/postgres/moving/postgres-site.js').catch(explainMissing('pg', storage));
-    return postgresSite({ ...postgresOptions(settings), warn }, signal);
+    return postgresSite(postgresOptions(settings, warn), signal);
   }
   if (storage !== 'wal') throw new InvalidArgumentError('from', `jobs cannot be moved from ${storage}`);
   const { walSite } = await import('./adapters/wal/wal-site.js');
   return walSite({ dir: dataDir, segmentBytes: walSegmentBytes, warn }, signal);
 }
 
-function redisOptions(settings: ResolvedStorageSettings) {
-  const { redisUrl: url, redisPrefix: prefix, outageWaitMs } = settings;
-  return { url, prefix, ioredis: accessOptions(url, settings), outageWaitMs };
+function redisOptions(settings: ResolvedStorageSettings, warn: StorageSettings['warn']) {
+  const { redisUrl: url, redisPrefix: prefix, outageWaitMs, credentials } = settings;
+  const logins = credentials ? new LoginFunction(credentials) : LoginFile.of('ORCHD_REDIS_URL', url, splitRedisUrl, warn);
+  return { url, prefix, ioredis: accessOptions(url, settings), outageWaitMs, logins, warn };
 }
 
-function postgresOptions(settings: ResolvedStorageSettings) {
+function postgresOptions(settings: ResolvedStorageSettings, warn?: StorageSettings['warn']) {
   return {
     url: settings.postgresUrl,
     schema: checkSchema(settings.postgresSchema, 'ORCHD_POSTGRES_SCHEMA'),
@@ -99,7 +103,16 @@ function postgresOptions(settings: ResolvedStorageSettings) {
     durability: settings.postgresDurability,
     connections: settings.postgresConnections - 1, // The listening connection is not part of the pool.
     outageWaitMs: settings.outageWaitMs,
+    logins: postgresLogins(settings, warn),
+    warn,
   };
+}
+
+function postgresLogins(settings: ResolvedStorageSettings, warn: StorageSettings['warn']): LoginSource | undefined {
+  const { postgresUrl, postgresPassword, credentials } = settings;
+  if (credentials && postgresPassword) throw new InvalidArgumentError('credentials', 'cannot be combined with postgresPassword');
+  if (credentials) return new LoginFunction(credentials);
+  return postgresPassword ? undefined : LoginFile.of('ORCHD_POSTGRES_URL', postgresUrl, splitPostgresUrl, warn);
 }
 
 /**
@@ -107,13 +120,12 @@ function postgresOptions(settings: ResolvedStorageSettings) {
  * is only needed if the application's database user is not allowed to change tables.
  */
 export async function migratePostgres(
-  settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword'> = {},
+  settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword' | 'credentials'> = {},
   grantTo?: string,
 ): Promise<SchemaMigration> {
-  const { postgresUrl, postgresSchema, postgresPassword: password } = resolveStorageSettings(settings);
-  const schema = checkSchema(postgresSchema, 'ORCHD_POSTGRES_SCHEMA');
+  const { url, schema, password, logins } = postgresOptions(resolveStorageSettings(settings));
   const { migrateSchema } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
-  return migrateSchema({ url: checkPostgresUrl(postgresUrl), schema, password }, grantTo);
+  return migrateSchema({ url: checkPostgresUrl(url), schema, password, logins }, grantTo);
 }
 
 /** Returns the SQL that has the same result as {@link migratePostgres}, without connecting to a database. */

@@ -18,7 +18,8 @@ export function warnAboutStrandedJobs(given: StorageSettings, selected: Resolved
   const startedMs = performance.now();
   const checks = KINDS.map(async (storage) => {
     if (storage === selected.storage ? !(storage === 'wal' && given.force) : !isConfigured(storage, given)) return;
-    const other = { ...selected, storage };
+    // The login of one server must not be sent to another.
+    const other = { ...selected, storage, credentials: undefined };
     const message = await problemOf(await locate(other, stop.signal), describeStorage(other), describeStorage(selected));
     if (message !== null) given.warn?.(message, {});
   });

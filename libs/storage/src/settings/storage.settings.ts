@@ -1,5 +1,6 @@
 import { InvalidArgumentError, refuseUnknownOptions, type Clock, type StorageAdapter } from '../contract/index.js';
 import { checkInteger } from '../contract/value-checks.js';
+import type { Credentials } from '../login/login-source.js';
 import {
   BadSetting,
   bareText,
@@ -81,6 +82,11 @@ export interface StorageSettings extends RedisAccess {
   readonly postgresDurability?: PostgresDurability;
   /** Overrides the password in the URL. A function is called for each new connection, which suits short-lived tokens. */
   readonly postgresPassword?: string | (() => string | Promise<string>);
+  /**
+   * Returns the login to Redis or PostgreSQL, which overrides the one in the URL. It is called for each attempt to connect, so it should cache
+   * its result. If it throws or takes more than ten seconds, the storage behaves as in an outage.
+   */
+  readonly credentials?: () => Credentials | Promise<Credentials>;
   /** The orchd service that the `remote` storage uses. Variable: `ORCHD_REMOTE_URL`. Default: `http://127.0.0.1:8080`. */
   readonly remoteUrl?: string;
   /** One of that service's API tokens. Variable: `ORCHD_REMOTE_TOKEN` or `ORCHD_REMOTE_TOKEN_FILE`. */
@@ -112,7 +118,7 @@ export interface StorageSettings extends RedisAccess {
 
 /** The settings that locate a storage and give access to it. */
 export type PlaceSettings = Omit<StorageSettings, 'lockWaitMs' | 'force' | 'adapter' | 'clock' | 'warn' | 'onReplay'>;
-export type ResolvedStorageSettings = Required<PlaceSettings>;
+export type ResolvedStorageSettings = Required<Omit<PlaceSettings, 'credentials'>> & Pick<PlaceSettings, 'credentials'>;
 
 export const MIN_SEGMENT_BYTES = 64 * 1024;
 export const MAX_SEGMENT_BYTES = 1024 ** 3;
@@ -120,7 +126,9 @@ export const DEFAULT_OUTAGE_WAIT_MS = 15_000;
 const MAX_OUTAGE_WAIT_MS = 86_400_000;
 
 /** The values of the settings that have a flag in the service. A string is empty if it is not set. */
-export type StorageFlags = Required<Omit<PlaceSettings, 'postgresPassword'> & Pick<StorageSettings, 'lockWaitMs' | 'force'>>;
+export type StorageFlags = Required<
+  Omit<PlaceSettings, 'postgresPassword' | 'credentials'> & Pick<StorageSettings, 'lockWaitMs' | 'force'>
+>;
 
 export interface StorageSetting<T> extends SettingDefinition<T> {
   /** The storage that uses the setting, if there is only one. */
@@ -213,14 +221,16 @@ function usedBy<const Table extends Record<string, object>>(storage: StorageKind
 
 /** Applies the environment and the defaults. Throws `invalid_argument` with the name of the first bad setting. */
 export function resolveStorageSettings(
-  { postgresPassword, ...settings }: PlaceSettings,
+  { postgresPassword, credentials, ...settings }: PlaceSettings,
   env: NodeJS.ProcessEnv = process.env,
   owner = 'the storage',
 ): ResolvedStorageSettings {
   const { lockWaitMs: _lockWaitMs, force: _force, ...table } = STORAGE_SETTINGS;
   refuseUnknownOptions(owner, Object.fromEntries(Object.entries(settings).filter(([option]) => !Object.hasOwn(table, option))));
+  if (credentials !== undefined && typeof credentials !== 'function')
+    throw new InvalidArgumentError('credentials', 'must be a function that returns { user, password }');
   const values = (Object.keys(table) as (keyof typeof table)[]).map((option) => [option, resolveSetting(option, settings, env)]);
-  return { ...(Object.fromEntries(values) as StorageFlags), postgresPassword: postgresPassword ?? '' };
+  return { ...(Object.fromEntries(values) as StorageFlags), postgresPassword: postgresPassword ?? '', credentials };
 }
 
 /** A value in code takes precedence over the variable, and both go through the same parser. */

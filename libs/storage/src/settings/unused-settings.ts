@@ -2,13 +2,14 @@ import { environmentName, environmentText } from './setting-text.js';
 import { resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
 import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 
-type Option = keyof StorageFlags | 'postgresPassword';
+type Option = keyof StorageFlags | 'postgresPassword' | 'credentials';
 
 const SCOPES: Readonly<Record<Option, { readonly storage?: StorageKind; readonly flag?: string }>> = {
   ...STORAGE_SETTINGS,
-  // The library reads no variable for these two.
+  // The library reads no variable for these three.
   force: { storage: 'wal' },
   postgresPassword: { storage: 'postgres' },
+  credentials: {},
 };
 
 /** Returns a warning for each option or variable that is set but has no effect. Warnings never include a value, which may be a secret. */
@@ -41,6 +42,7 @@ function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.Proces
   const selected = resolveSetting('storage', settings, env);
   const hasServer = selected === 'wal' ? resolveSetting('shareDataDir', settings, env) : selected !== 'memory';
   if (option === 'outageWaitMs' && !hasServer) return `the ${selected} storage has no server to wait for`;
+  if (option === 'credentials' && selected !== 'redis' && selected !== 'postgres') return 'it applies only to Redis and PostgreSQL';
   if (storage === undefined || storage === selected) return null;
   const remedy = settings.storage === undefined ? `ORCHD_STORAGE=${storage}` : `storage: '${storage}'`;
   return `the storage is ${selected}. To use ${storage}, set ${remedy}`;
@@ -48,7 +50,7 @@ function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.Proces
 
 /** An option that only repeats its variable, as one taken from `ConfigService` does, overrides nothing. */
 function isOverridden(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): boolean {
-  if (settings[option] === undefined || option === 'postgresPassword') return false;
+  if (settings[option] === undefined || option === 'postgresPassword' || option === 'credentials') return false;
   try {
     if (option === 'lockWaitMs') return resolveLockWait(undefined, 0, env) !== settings.lockWaitMs;
     return resolveSetting(option, {}, env) !== resolveSetting(option, settings, env);

@@ -1,5 +1,8 @@
+import { unescape } from 'node:querystring';
 import { InvalidArgumentError, type Clock } from '../../contract/index.js';
 import { checkChoice, checkFlag, checkInteger } from '../../contract/value-checks.js';
+import type { SplitUrl } from '../../login/login-file.js';
+import type { LoginSource } from '../../login/login-source.js';
 import { trueOrFalse } from '../../settings/setting-text.js';
 import { checkOutageWait, POSTGRES_DURABILITIES, type PostgresDurability } from '../../settings/storage.settings.js';
 
@@ -34,6 +37,8 @@ export interface PostgresStorageOptions {
   readonly warn?: Warn;
   /** Replaces the clock of the adapter's timers, for tests. Job timestamps always come from the server. */
   readonly clock?: Clock;
+  /** @internal Overrides the login in the URL. */
+  readonly logins?: LoginSource;
 }
 
 /** Whether a pooler gives a client one server session for as long as it is connected, or only for a transaction. */
@@ -55,6 +60,8 @@ export interface Database {
   readonly url: string;
   readonly schema: string;
   readonly password?: PostgresPassword;
+  /** @internal */
+  readonly logins?: LoginSource;
 }
 
 export interface CheckedOptions extends Database {
@@ -82,6 +89,7 @@ export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOp
     url,
     schema: checkSchema(schema),
     password,
+    logins: options.logins,
     connections: checkInteger('connections', connections, 1),
     notify: checkFlag('notify', notify),
     pipeline: flagParameter(url, 'pipeline'),
@@ -100,6 +108,15 @@ export function checkPostgresUrl(url: string): string {
   if (parts?.hash === '' && !(parts.host + parts.pathname + parts.search).includes('@')) return url;
   throw new InvalidArgumentError('postgresUrl', `${URL_FORM}; percent-encode @ : / ? # % in the password, for example @ as %40`);
 }
+
+export const splitPostgresUrl: SplitUrl = (url) => {
+  const { host, pathname, username, password, searchParams: query } = new URL(checkPostgresUrl(url).replace('@/', '@localhost/'));
+  const user = query.get('user') ?? (unescape(username) || undefined);
+  return {
+    address: [host, pathname, query.get('host'), query.get('port')],
+    login: { user, password: query.get('password') ?? unescape(password) },
+  };
+};
 
 export function checkSchema(schema: string, field = 'schema'): string {
   if (String(schema).startsWith('pg_'))

@@ -1,6 +1,7 @@
 import type { RedisOptions } from 'ioredis';
 import type { Clock } from '../../contract/index.js';
 import { checkInteger } from '../../contract/value-checks.js';
+import type { LoginSource } from '../../login/login-source.js';
 
 /** Options of the Redis storage. The adapter's constructor throws `invalid_argument` for an invalid value. */
 export interface RedisStorageOptions {
@@ -26,6 +27,8 @@ export interface RedisStorageOptions {
   readonly random?: () => number;
   /** @internal Lets a migration open its source again. */
   readonly ignoresMarker?: boolean;
+  /** @internal Overrides the login in the URL. */
+  readonly logins?: LoginSource;
 }
 
 export const DEFAULT_URL = 'redis://127.0.0.1:6379';

@@ -2,8 +2,9 @@ import pg from 'pg';
 import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
 import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
+import type { Credentials } from '../../../login/login-source.js';
 import { urlParameters, type Database } from '../postgres-options.js';
-import { connectionError, messageOf } from './server-errors.js';
+import { connectionError, isRejectedLogin, messageOf } from './server-errors.js';
 import { STATEMENT_TIMEOUT_MS } from './session.sql.js';
 import { connectTimeoutMs, urlForDriver } from './url-parameters.js';
 
@@ -39,9 +40,14 @@ export function responseTimeoutMs(url: string): number {
 }
 
 /** Opens a connection that does not depend on how the application has configured `pg`. Rejects with `storage_unavailable`. */
-export async function connectClient(database: Database, signal?: AbortSignal): Promise<pg.Client> {
+export function connectClient(database: Database, signal?: AbortSignal): Promise<pg.Client> {
+  const connect = (credentials?: Credentials): Promise<pg.Client> => connectAs(database, credentials, signal);
+  return database.logins?.logIn({ connect, isRejectedLogin, signal }) ?? connect();
+}
+
+async function connectAs(database: Database, credentials: Credentials | undefined, signal?: AbortSignal): Promise<pg.Client> {
   signal?.throwIfAborted();
-  const client = createClient(database);
+  const client = createClient({ ...database, ...credentials });
   const abort = (): unknown => client.connection.stream.destroy();
   signal?.addEventListener('abort', abort);
   client.once('end', () => signal?.removeEventListener('abort', abort));
@@ -65,7 +71,7 @@ export async function closeClient(client: pg.Client): Promise<void> {
   clearTimeout(timer);
 }
 
-function createClient({ url, password }: Database): pg.Client {
+function createClient({ url, user, password }: Database & { readonly user?: string }): pg.Client {
   let client: pg.Client;
   try {
     // The constructor reads the certificate files that the URL refers to.
@@ -82,6 +88,9 @@ function createClient({ url, password }: Database): pg.Client {
   }
   // These cannot go in the config above, where `pg.defaults.binary` and the URL's password (even an empty one) would override them.
   Object.assign(client, { binary: false });
+  if (user)
+    for (const holder of [client, (client as unknown as { connectionParameters: object }).connectionParameters])
+      Object.assign(holder, { user });
   if (password) Object.assign(client, { password: typeof password === 'string' ? password : () => fetchPassword(password) });
   replaceQueryTimeout(client);
   // The query that fails reports the error. Without a listener, the event would crash the process.

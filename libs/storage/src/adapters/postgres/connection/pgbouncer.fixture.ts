@@ -17,7 +17,12 @@ export class PgBouncer {
     private readonly child: ChildProcess,
   ) {}
 
-  static async start(server: Pick<PostgresServer, 'port'>, mode: 'session' | 'transaction'): Promise<PgBouncer> {
+  /** With `checksPasswords`, it looks up each user's password on the server. */
+  static async start(
+    server: Pick<PostgresServer, 'port'>,
+    mode: 'session' | 'transaction',
+    { checksPasswords = false } = {},
+  ): Promise<PgBouncer> {
     const dir = await mkdtemp(join(tmpdir(), 'orchd-pgbouncer-'));
     const port = await freePort();
     const { uid, gid } = postgresUser();
@@ -30,7 +35,7 @@ export class PgBouncer {
 listen_addr = 127.0.0.1
 listen_port = ${port}
 unix_socket_dir =
-auth_type = trust
+${checksPasswords ? 'auth_type = scram-sha-256\nauth_user = postgres' : 'auth_type = trust'}
 auth_file = ${join(dir, 'users')}
 pool_mode = ${mode}
 server_login_retry = 1

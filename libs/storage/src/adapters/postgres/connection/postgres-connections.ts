@@ -7,7 +7,7 @@ import { setUpOwnSession } from './poolers.js';
 import { runPrepared, runScript, runTogether, shapeOf, type RowShape } from './prepared-call.js';
 import type { Database } from '../postgres-options.js';
 import { connectionError, isIdleTimeout, isNetworkFailure, isOutage, isReadOnly, isRejection, isUnsent } from './server-errors.js';
-import { isWorthRetrying, statementError } from './server-errors.js';
+import { isDenied, isRejectedLogin, isWorthRetrying, statementError } from './server-errors.js';
 import { COMMIT_LOCALLY, FREE_PLANS, raiseTick, SESSION_SETTINGS, TRANSACTION_SETTINGS } from './session.sql.js';
 import { forVersion, inSchema, type Lane, type Statement } from './statement.sql.js';
 import { missedDeadline, WriteDeadline, type ServerReading } from './write-deadline.js';
@@ -164,7 +164,7 @@ export class PostgresConnections {
   }
 
   async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
-    const { outage, onCall, onWritten } = this.options;
+    const { outage, onCall, onWritten, logins, password } = this.options;
     const blockedBy = lane === 'write' ? outage.blockedBy : null;
     if (blockedBy !== null) throw blockedBy;
     onCall();
@@ -173,7 +173,9 @@ export class PostgresConnections {
       if (isWriting(lane)) onWritten();
       return result;
     } catch (error) {
-      if (error instanceof OrchdError && isOutage(error)) outage.lost(error);
+      // The login has worked when the storage opened, so one that can change is probably being rotated.
+      const isRotating = (logins !== undefined || typeof password === 'function') && isRejectedLogin(error);
+      if (error instanceof OrchdError && (isRotating || isOutage(error))) outage.lost(error);
       throw error;
     }
   }
@@ -190,11 +192,20 @@ export class PostgresConnections {
         throw new OrchdError('outcome_unknown', 'PostgreSQL committed locally, but the wait for its synchronous standby was cancelled');
       } catch (error) {
         isBroken = !isRejection(error);
-        this.#throwUnlessRetryable(connection, error, tries);
+        if (tries < MAX_TRIES && isDenied(error) && (await this.#hasOutdatedUser(connection, tries))) this.#pool.renew();
+        else this.#throwUnlessRetryable(connection, error, tries);
       } finally {
         this.#pool.release(connection, lane, { isBroken });
       }
     }
+  }
+
+  /** A user who was dropped or has lost its privileges keeps its sessions. Reading `session_user` fails in the first case. */
+  async #hasOutdatedUser({ client }: Connection, tries: number): Promise<boolean> {
+    const { logins } = this.options;
+    if (!logins) return false;
+    // A function may return another user every time, so it is asked only once for each call.
+    return (tries === 1 && (await logins.replaces(client.user!))) || client.query('SELECT session_user').then(() => false, isDenied);
   }
 
   #throwUnlessRetryable(connection: Connection, error: unknown, tries: number): void {

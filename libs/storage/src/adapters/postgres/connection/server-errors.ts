@@ -7,6 +7,8 @@ const NO_TRANSACTION = '25P01';
 const IDLE_IN_TRANSACTION_TIMEOUT = '25P03';
 const SERIALIZATION_FAILURE = '40001';
 const DEADLOCK = '40P01';
+const INSUFFICIENT_PRIVILEGE = '42501';
+const UNDEFINED_OBJECT = '42704';
 const DISK_FULL = '53100';
 const TOO_MANY_CONNECTIONS = '53300';
 const PROGRAM_LIMIT_EXCEEDED = '54000';
@@ -32,6 +34,7 @@ const TRANSIENT = /^(08|53|57P|XX000|25006|25P03)/;
 const SHARED_SESSION = /^(42P05|26000)$/;
 /** The driver, TLS and poolers have no specific SQLSTATE for these errors. */
 const WRONG_SETTING = /SASL:|authentication failed|no such (user|database)|user not found|does not support SSL|certificate/i;
+const POOLER_REJECTS_LOGIN = /^no connection to PostgreSQL: .*(authentication failed|no such user|user not found)/i;
 const POOLER_IS_FULL = /max_client_conn|max(imum)? ?clients?|too many (clients|connections)/i;
 /** PgBouncer only reports these errors to a client for which it has found no server. */
 const POOLER_HAS_NO_SERVER = /^(query_wait_timeout|server login has been failing)/;
@@ -78,6 +81,10 @@ export const isUnsent = (error: unknown): boolean => POOLER_HAS_NO_SERVER.test(m
 export const isWorthRetrying = (error: unknown): boolean => [DEADLOCK, SERIALIZATION_FAILURE].includes(sqlState(error));
 export const isConnectionLimit = (error: unknown): boolean =>
   causeState(error) === TOO_MANY_CONNECTIONS || POOLER_IS_FULL.test(messageOf(error));
+/** A session gets one of these errors after its user has been dropped. */
+export const isDenied = (error: unknown): boolean => [INSUFFICIENT_PRIVILEGE, UNDEFINED_OBJECT].includes(sqlState(error));
+export const isRejectedLogin = (error: unknown): boolean =>
+  causeState(error).startsWith('28') || POOLER_REJECTS_LOGIN.test(messageOf(error));
 export const isOutsideTransaction = (error: unknown): boolean =>
   error instanceof OrchdError && unwrap(error.cause).state === NO_TRANSACTION;
 

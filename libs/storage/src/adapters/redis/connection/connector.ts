@@ -3,6 +3,7 @@ import { isIP } from 'node:net';
 import nodeTls, { type ConnectionOptions } from 'node:tls';
 import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
+import type { Credentials, LoginSource } from '../../../login/login-source.js';
 import { createClient, NODE_TIMEOUT_MS, replyWithin } from './ioredis-client.js';
 import type { Address, RedisTarget } from './redis-url.js';
 import { removeArguments, replyCode, translate } from './reply-errors.js';
@@ -18,6 +19,7 @@ export interface ConnectorOptions {
   readonly timeoutMs: number;
   /** Additional ioredis options, such as TLS certificates or the address family. */
   readonly ioredis?: RedisOptions | (() => RedisOptions);
+  readonly logins?: LoginSource;
 }
 
 export interface Connected {
@@ -58,6 +60,8 @@ const SENTINELS_FAILED = /^All sentinels are unreachable.* Last error: /;
  */
 export class Connector {
   #nodes: Address[];
+  /** The login of the current attempt. */
+  #login!: Pick<RedisTarget, 'username' | 'password'>;
   #sentinelsShareThePassword = false;
   #hasConnected = false;
 
@@ -66,15 +70,23 @@ export class Connector {
   }
 
   /** Rejects with `storage_unavailable`, including when it is aborted. An `UnfitServerError` means that retrying cannot help. */
-  async connect(signal: AbortSignal): Promise<Connected> {
-    if (this.options.target.sentinelName !== null) return this.#openBehindSentinels(signal);
+  connect(signal: AbortSignal): Promise<Connected> {
+    const connect = (credentials?: Credentials): Promise<Connected> => this.#connect(signal, credentials);
+    return this.options.logins?.logIn({ connect, isRejectedLogin, signal }) ?? connect();
+  }
+
+  async #connect(signal: AbortSignal, credentials?: Credentials): Promise<Connected> {
+    const { target } = this.options;
+    this.#login = { username: credentials?.user ?? target.username, password: credentials?.password ?? target.password };
+    if (target.sentinelName !== null) return this.#openBehindSentinels(signal);
     let failure: unknown;
     for (const node of [...this.#nodes]) {
       try {
         return await this.#follow(node, signal);
       } catch (error) {
         if (error instanceof UnfitServerError || signal.aborted) throw error;
-        failure = error;
+        // A node that is down must not hide that the others reject the login.
+        if (!isRejectedLogin(failure)) failure = error;
         this.#putLast(node);
       }
     }
@@ -86,7 +98,7 @@ export class Connector {
     try {
       return await this.#open(null, signal);
     } catch (error) {
-      if (this.#sentinelsShareThePassword || this.options.target.password === null || !String(error).includes('NOAUTH')) throw error;
+      if (this.#sentinelsShareThePassword || this.#login.password === null || !String(error).includes('NOAUTH')) throw error;
       this.#sentinelsShareThePassword = true;
       return this.#open(null, signal);
     }
@@ -170,7 +182,8 @@ export class Connector {
 
   #redisOptions(node: Address | null): RedisOptions {
     const { target } = this.options;
-    const { username, password, db, tls } = target;
+    const { db, tls } = target;
+    const { username, password } = this.#login;
     const ioredis = typeof this.options.ioredis === 'function' ? this.options.ioredis() : this.options.ioredis;
     const sentinel = {
       sentinels: [...this.#nodes],
@@ -244,6 +257,10 @@ function tlsOptions({ seeds, skipsVerification }: RedisTarget, own: ConnectionOp
     return nodeTls.checkServerIdentity(host, certificate);
   };
   return { ...(!own?.servername && { checkServerIdentity }), ...(skipsVerification && { rejectUnauthorized: false }), ...own };
+}
+
+function isRejectedLogin(error: unknown): boolean {
+  return /WRONGPASS|NOAUTH|invalid password/.test(String(error));
 }
 
 function withRemedy(reason: string, hangUpAdvice: string | null): string {

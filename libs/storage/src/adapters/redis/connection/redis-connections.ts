@@ -1,4 +1,4 @@
-import { hasCode, OrchdError, type Clock, type Durability } from '../../../contract/index.js';
+import { hasCode, InvalidArgumentError, OrchdError, type Clock, type Durability } from '../../../contract/index.js';
 import { OutageGate } from '../../../outage/outage-gate.js';
 import { checkOutageWait } from '../../../settings/storage.settings.js';
 import { releaseOp } from '../delivery/delivery-ops.js';
@@ -69,6 +69,7 @@ export class RedisConnections {
         key: names.format,
         name: `orchd:${names.prefix}:${processId}:${role}`,
         timeoutMs,
+        logins: options.logins,
         ...(ioredis && { ioredis }),
       });
     const base = { clock, random, key: names.format };
@@ -168,7 +169,8 @@ export class RedisConnections {
 
   /** `open` waits for an unreachable server, but not for an unusable one, even if that server was unreachable at first. */
   #giveUpIfUnusable(error: OrchdError): boolean {
-    const reason = startupError(error) ?? (this.#closing || isPermanent(error) ? error : null);
+    const isInvalidLogin = error instanceof InvalidArgumentError && error.field === 'credentials';
+    const reason = startupError(error) ?? (this.#closing || isPermanent(error) || isInvalidLogin ? error : null);
     if (this.#giveUp === null || reason === null) return false;
     this.#giveUp(reason);
     return true;

@@ -1,5 +1,6 @@
 import type { RedisOptions } from 'ioredis';
 import { InvalidArgumentError } from '../../../contract/index.js';
+import type { SplitUrl } from '../../../login/login-file.js';
 
 export interface Address {
   readonly host: string;
@@ -150,3 +151,8 @@ function matching(name: string, value: string, pattern: RegExp, expected: string
   if (pattern.test(value)) return value;
   throw new InvalidArgumentError('redisUrl', `the query parameter ${name} must be ${expected}`);
 }
+
+export const splitRedisUrl: SplitUrl = (url) => {
+  const { seeds, sentinelName, db, tls, username, password } = parseRedisUrl(url);
+  return { address: [seeds, sentinelName, db, tls], login: { user: username ?? 'default', password: password ?? '' } };
+};

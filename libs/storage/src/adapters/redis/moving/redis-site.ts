@@ -48,9 +48,9 @@ return { jobs, redis.call('HLEN', NS .. 'schedules') }
 
 /** Each call uses a connection of its own, and makes one attempt to connect. */
 export function redisSite(options: RedisStorageOptions & { url: string; prefix: string }, signal: AbortSignal): StorageSite {
-  const { url, prefix, ioredis } = options;
+  const { url, prefix, ioredis, logins } = options;
   const [target, key] = [parseRedisUrl(url), new KeyNames(prefix).format];
-  const connector = new Connector({ target, key, name: 'orchd-migrate', timeoutMs: commandTimeout(options), ioredis });
+  const connector = new Connector({ target, key, name: 'orchd-migrate', timeoutMs: commandTimeout(options), ioredis, logins });
 
   async function send<T>(command: (connection: Connection) => Promise<unknown>): Promise<T> {
     const connection = new Connection(await connector.connect(signal), key);

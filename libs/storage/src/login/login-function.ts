@@ -1,0 +1,54 @@
+import { InvalidArgumentError, OrchdError } from '../contract/index.js';
+import { clearTimeout, setTimeout } from '../contract/real-time.js';
+import type { Credentials, LoginAttempt, LoginSource } from './login-source.js';
+
+/** A cloud's SDK can take several seconds for its first token. */
+const TIMEOUT_MS = 10_000;
+
+/** Implements the option `credentials`. */
+export class LoginFunction implements LoginSource {
+  #hasWorked = false;
+
+  constructor(private readonly credentials: () => unknown) {}
+
+  async logIn<T>(attempt: LoginAttempt<T>): Promise<T> {
+    const connection = await attempt.connect(await this.#fetch(attempt.signal));
+    this.#hasWorked = true;
+    return connection;
+  }
+
+  async replaces(user: string): Promise<boolean> {
+    const current = await this.#fetch().catch(() => null);
+    return (current?.user ?? user) !== user;
+  }
+
+  async #fetch(signal?: AbortSignal): Promise<Credentials> {
+    const value = await this.#call(signal);
+    const { user, username, password } = Object(value) as Record<string, unknown>;
+    const hasValidUser = user === undefined ? username === undefined : typeof user === 'string' && user !== '';
+    if (hasValidUser && typeof password === 'string' && password !== '') return { user: user as string | undefined, password };
+    const problem = `must return { user, password }, but ${hasValidUser ? 'password' : 'user'} is missing, empty or not a string`;
+    // In a running process, `invalid_argument` would be blamed on the job or the result that needed the connection.
+    throw this.#hasWorked ? outage(problem) : new InvalidArgumentError('credentials', problem);
+  }
+
+  async #call(signal?: AbortSignal): Promise<unknown> {
+    let giveUp!: () => void;
+    const givenUp = new Promise<never>((_, reject) => (giveUp = () => reject(new Error('it did not return in time'))));
+    const timer = setTimeout(giveUp, TIMEOUT_MS);
+    signal?.addEventListener('abort', giveUp);
+    try {
+      return await Promise.race([this.credentials.call(undefined), givenUp]);
+    } catch (error) {
+      throw outage(`the function failed: ${error instanceof Error ? error.message : String(error)}`);
+    } finally {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', giveUp);
+    }
+  }
+}
+
+/** The function's own error is not the cause. It may hold the secrets of its request, and could pass for an error of the server. */
+function outage(problem: string): OrchdError {
+  return new OrchdError('storage_unavailable', `credentials: ${problem}`, { cause: new Error('no credentials are available') });
+}
