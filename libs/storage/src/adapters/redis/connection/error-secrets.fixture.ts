@@ -1,4 +1,6 @@
 import { inspect } from 'node:util';
+import { jest } from '@jest/globals';
+import { Redis } from 'ioredis';
 import { RedisServer } from '../redis-server.fixture.js';
 import { Connection } from './connection.js';
 import { Connector } from './connector.js';
@@ -18,7 +20,7 @@ async function expectOnlyReason(call: Promise<unknown>, reason: string): Promise
 
 /** Defines the tests that each supported version of ioredis must pass. */
 export function describeErrorSecrets(): void {
-  describe('an error has the reason, but none of the arguments', () => {
+  describe('errors and traces have none of the arguments', () => {
     let server: RedisServer;
     let withoutAuth: RedisServer;
     let sentinel: RedisServer;
@@ -43,6 +45,30 @@ export function describeErrorSecrets(): void {
         'unknown command',
       ],
     ])('if the login is rejected by %s', (_, url, reason) => expectOnlyReason(connect(url()), reason));
+
+    it('if a tracer wraps sendCommand, as OpenTelemetry does', async () => {
+      for (const each of [server, sentinel]) await each.do('acl', 'setuser', 'traced', 'on', `>${SECRET}`, '~*', '&*', '+@all');
+      const script = 'return ARGV[1]';
+      const sha = (await server.do('script', 'load', script)) as string;
+      const traced: string[] = [];
+      const send = Reflect.get(Redis.prototype, 'sendCommand');
+      const tracer = jest.spyOn(Redis.prototype, 'sendCommand').mockImplementation(function (this: Redis, command, stream) {
+        traced.push(command.name, ...command.args.map(String));
+        return send.call(this, command, stream);
+      });
+      const url = `redis+sentinel://traced:${SECRET}@${at(sentinel)}/jobs?sentinelUsername=traced&sentinelPassword=${SECRET}`;
+      const connection = new Connection(await connect(url), KEY);
+      try {
+        expect(await connection.call('eval', script, '0', SECRET)).toBe(SECRET);
+        expect(await connection.call('evalsha', sha, '0', SECRET)).toBe(SECRET);
+        await connection.call('publish', 'channel', SECRET);
+      } finally {
+        tracer.mockRestore();
+        connection.drop();
+      }
+      expect(traced).toEqual(expect.arrayContaining(['auth', 'eval', 'evalsha', 'publish']));
+      expect(traced).not.toContain(SECRET);
+    });
 
     it.each([
       ['publish', 'NOPERM'],

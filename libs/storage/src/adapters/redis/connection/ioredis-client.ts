@@ -7,6 +7,9 @@ export const NODE_TIMEOUT_MS = 1000;
 /** The timers of ioredis count the time during which the event loop was blocked, so `setDeadline` replaces them. */
 const NO_TIMERS = { commandTimeout: undefined, connectTimeout: 0 };
 
+/** The commands whose arguments include job data or a password. */
+const PRIVATE_COMMANDS = new Set(['eval', 'evalsha', 'publish', 'auth', 'hello']);
+
 /** The private members with which ioredis connects to the Sentinels. They are optional, because another version may lack them. */
 interface SentinelInternals {
   readonly connector?: {
@@ -19,6 +22,7 @@ interface SentinelInternals {
 export function createClient(options: RedisOptions, connectTimeoutMs: number): Redis {
   const redis = new Redis({ ...options, ...NO_TIMERS, lazyConnect: true });
   ignoreRepeatedErrors(redis);
+  hideArguments(redis);
   const { connector } = redis as unknown as SentinelInternals;
   if (connector?.connectToSentinel) {
     const connect = connector.connectToSentinel.bind(connector);
@@ -34,6 +38,19 @@ export function replyWithin<T>(ms: number, reply: Promise<T>): Promise<T> {
   });
 }
 
+/** Tracers record a command's arguments, so a private command is serialized first and then passed on without them. */
+function hideArguments(redis: Redis): void {
+  redis.sendCommand = (command, stream) => {
+    if (PRIVATE_COMMANDS.has(command.name)) {
+      const serialized = command.toWritable(redis.stream);
+      command.toWritable = () => serialized;
+      command.args = [];
+    }
+    // The method is looked up for each command, because a tracer may patch it after the client was created.
+    return (Object.getPrototypeOf(redis) as Redis).sendCommand.call(redis, command, stream);
+  };
+}
+
 /** ioredis handles only the first error of a socket. A TLS socket that is closed during a failing handshake emits a second one. */
 function ignoreRepeatedErrors(redis: Redis): void {
   const disconnect = redis.disconnect.bind(redis);
@@ -46,6 +63,7 @@ function ignoreRepeatedErrors(redis: Redis): void {
 /** Sets the deadlines of a connection to a Sentinel. A failed query reports the socket's error, which ioredis would discard. */
 function watchSentinel(client: Redis, connectTimeoutMs: number): Redis {
   ignoreRepeatedErrors(client);
+  hideArguments(client);
   let cancel = (): void => undefined;
   client.on('connecting', () => (cancel = setDeadline(connectTimeoutMs, () => client.disconnect(true))));
   for (const event of ['connect', 'close', 'end']) client.on(event, () => cancel());
