@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import knexOf from 'knex';
@@ -8,6 +9,7 @@ import { createTestQueue } from 'orchd/testing';
 import pg from 'pg';
 import { DataSource } from 'typeorm';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { withQuery } from '../../libs/storage/src/contract/orm-transactions.js';
 
 const JOB = { queue: 'default', type: 'noop', payload: `{"text":"it's ? :a $1 \\u00e9"}` };
 const STOP = new Error('rolled back');
@@ -105,6 +107,28 @@ describePostgres('the transactions of database libraries', () => {
     });
     const message = /^PostgreSQL rejected a statement in your transaction: cannot execute \w+ in a read-only transaction$/;
     await expect(failing.finally(() => queue.close())).rejects.toThrow(message);
+  });
+
+  it.each(Object.keys(libraries))('print no payload or signal with the cause of an error (%s)', async (name) => {
+    const queue = await createQueue({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `print_${name.toLowerCase()}` });
+    try {
+      const { id } = await queue.enqueue({ type: 'noop' });
+      const calls = [
+        (transaction: AnyTransaction) => queue.enqueue({ type: 'noop', payload: 'tr0ub4dor' }, { transaction }),
+        (transaction: AnyTransaction) => queue.signal(id, 'go', 'tr0ub4dor', { transaction }),
+      ];
+      for (const call of calls) {
+        const error = await libraries[name]!(async (transaction) => {
+          await withQuery(transaction)!.query('SET TRANSACTION READ ONLY', []);
+          await call(transaction);
+        }).catch((thrown: unknown) => thrown);
+        const printed = inspect(error, { depth: null, maxStringLength: null });
+        expect(printed).toContain("code: '25006'");
+        expect(printed + ((error as Error).cause as Error).message).not.toContain('tr0ub4dor');
+      }
+    } finally {
+      await queue.close();
+    }
   });
 
   /** Runs `work` in a transaction of the library, and rolls it back. */

@@ -130,6 +130,7 @@ export function connectionError(error: unknown): OrchdError {
 /** For a statement in the application's transaction. The outcome is always known, because nothing is stored until the application commits. */
 export function transactionError(error: unknown, sql: string): OrchdError {
   if (error instanceof OrchdError) return error;
+  hideValues(error);
   const { state, message } = unwrap(error);
   // Knex prefixes the server's message with the statement, including the job's payload.
   const problem = message.split(`${sql.slice(-20)} - `).at(-1)!;
@@ -137,6 +138,19 @@ export function transactionError(error: unknown, sql: string): OrchdError {
     state === SERIALIZATION_FAILURE ? "; use READ COMMITTED, because progress, logs and lease renewals update a running job's row" : '';
   const text = `PostgreSQL rejected a statement in your transaction: ${problem.trim().replaceAll(/\s+/g, ' ')}${advice}`;
   return new OrchdError(CODES[state] ?? 'storage_unavailable', text, { cause: error });
+}
+
+/** Keeps a statement's values from being printed with an ORM's error, because applications log errors with all their causes. */
+function hideValues(error: unknown): void {
+  if (!(error instanceof Error)) return;
+  const { params, original } = error as { params?: unknown; original?: unknown };
+  for (const name of ['parameters', 'params']) if (Object.hasOwn(error, name)) Reflect.defineProperty(error, name, { enumerable: false });
+  // Drizzle also quotes the values in its message.
+  if (Array.isArray(params)) {
+    for (const name of ['stack', 'message'] as const) Reflect.set(error, name, error[name]?.replace(`\nparams: ${params.join()}`, ''));
+  }
+  // Sequelize also adds the values to the driver's error.
+  if (original !== error) hideValues(original);
 }
 
 /** Finds the server's error inside an ORM's error, whose own message often quotes the statement and its values. */
