@@ -1,9 +1,11 @@
+import { readFileSync } from 'node:fs';
 import type { StorageAdapter } from '../../../contract/index.js';
 import { eventually, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
 
 const JOB = { queue: 'q', type: 't', payload: '1' };
 const CLAIM = { queue: 'q', limit: 1, owner: 'spec', leaseMs: 60_000 };
+const MANUAL_COMMANDS = /ACL SETUSER orchd .* (\+@all .*)/.exec(readFileSync('docs/storages/redis.md', 'utf8'))![1]!.split(' ');
 
 async function listen(adapter: StorageAdapter): Promise<string[]> {
   const received: string[] = [];
@@ -62,7 +64,7 @@ describeRedis('broadcasts on Redis', () => {
     ['work with the permissions that the manual lists', true],
   ])('%s', async (_, hasChannels) => {
     const all = redis.space.key('*');
-    const rules = [`~${all}`, hasChannels ? `&${all}` : 'resetchannels', '+@all', '-@dangerous', '+info', '+config|get', '+client|unblock'];
+    const rules = [`~${all}`, hasChannels ? `&${all}` : 'resetchannels', ...MANUAL_COMMANDS];
     await redis.server.do('acl', 'setuser', 'narrow', 'reset', 'on', '>pass', ...rules);
     const { adapter } = await redis.space.opened({ url: `redis://narrow:pass@127.0.0.1:${redis.server.port}` });
     const received = await listen(adapter);
@@ -74,5 +76,10 @@ describeRedis('broadcasts on Redis', () => {
     expect(received).toEqual(['acked', 'hello']);
     expect(adapter.health()).toMatchObject({ writable: true, missesBroadcasts: !hasChannels });
     expect(redis.space.warnings.filter((warning) => warning.includes('pub/sub'))).toHaveLength(hasChannels ? 0 : 1);
+  });
+
+  it.each(['config get requirepass', 'function flush', 'script flush'])("do not require the manual's user to run %s", async (command) => {
+    await redis.server.do('acl', 'setuser', 'manual', 'reset', ...MANUAL_COMMANDS);
+    expect(await redis.server.do('acl', 'dryrun', 'manual', ...command.split(' '))).toContain('no permissions');
   });
 });
