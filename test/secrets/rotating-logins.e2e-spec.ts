@@ -130,6 +130,7 @@ function onBothServers(): void {
     await server.setPassword(login);
     const reading = queue.get('any');
     await eventually('the reason', () => reason.test(queue.internals.storage.health().reason ?? ''));
+    await untilLogged(reason);
     credentials.mockReturnValue(login);
     expect(await reading).toBeNull();
   });
@@ -159,6 +160,7 @@ function onBothServers(): void {
     await eventually('the rejection', () => /WRONGPASS|authentication failed/.test(queue.internals.storage.health().reason ?? ''));
     await server.create(login);
     expect([await reading, switches()]).toEqual([null, []]);
+    expect(logged.filter((line) => line.includes('another server or database'))).toHaveLength(1);
   });
 
   it('looks for stranded jobs with the login in their own URL', async () => {

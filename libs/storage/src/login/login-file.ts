@@ -11,21 +11,22 @@ export class LoginFile implements LoginSource {
   #current: Credentials | undefined;
   /** A user who has lost its privileges can still log in, so the file is then tried first. */
   #isDenied = false;
+  #lastProblem = '';
 
   private constructor(
     private readonly read: () => string,
     private readonly split: SplitUrl,
     private readonly original: ReturnType<SplitUrl>,
-    private readonly onChange: () => void,
+    private readonly report: (event: string) => void,
   ) {}
 
   /** Returns undefined unless `url` is the content of the variable's file. */
   static of(variable: string, url: string, split: SplitUrl, warn?: (message: string, details: object) => void): LoginFile | undefined {
     const env = { [`${variable}_FILE`]: environmentText(process.env, `${variable}_FILE`) };
     const read = (): string => bareText(environmentText(env, variable, true) ?? '');
-    const onChange = (): void => warn?.(`switched to the new login in ${variable}_FILE`, {});
+    const report = (event: string): void => warn?.(`${variable}_FILE: ${event}`, {});
     try {
-      return read() === url ? new LoginFile(read, split, split(url), onChange) : undefined;
+      return read() === url ? new LoginFile(read, split, split(url), report) : undefined;
     } catch {
       return undefined;
     }
@@ -55,7 +56,7 @@ export class LoginFile implements LoginSource {
     if (login === before || this.#current !== before) return connection;
     this.#current = login;
     this.#isDenied = false;
-    this.onChange();
+    this.report('switched to the new login');
     return connection;
   }
 
@@ -63,8 +64,13 @@ export class LoginFile implements LoginSource {
   #otherThan(known = this.original.login): Credentials | undefined {
     try {
       const { address, login } = this.split(this.read());
-      return isDeepStrictEqual(address, this.original.address) && !isDeepStrictEqual(login, known) ? login : undefined;
-    } catch {
+      if (!isDeepStrictEqual(address, this.original.address)) throw new Error('it has another server or database');
+      this.#lastProblem = '';
+      return isDeepStrictEqual(login, known) ? undefined : login;
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== this.#lastProblem) this.report(`the server has rejected the login, and the file is ignored (${message})`);
+      this.#lastProblem = message;
       return undefined;
     }
   }

@@ -27,7 +27,7 @@ export class LoginFunction implements LoginSource {
     const { user, username, password } = Object(value) as Record<string, unknown>;
     const hasValidUser = user === undefined ? username === undefined : typeof user === 'string' && user !== '';
     if (hasValidUser && typeof password === 'string' && password !== '') return { user: user as string | undefined, password };
-    const problem = `must return { user, password }, but ${hasValidUser ? 'password' : 'user'} is missing, empty or not a string`;
+    const problem = `must return { user, password }, and ${hasValidUser ? 'password' : 'user (not username)'} must be a non-empty string`;
     // In a running process, `invalid_argument` would be blamed on the job or the result that needed the connection.
     throw this.#hasWorked ? outage(problem) : new InvalidArgumentError('credentials', problem);
   }
@@ -36,11 +36,13 @@ export class LoginFunction implements LoginSource {
     let giveUp!: () => void;
     const givenUp = new Promise<never>((_, reject) => (giveUp = () => reject(new Error('it did not return in time'))));
     const timer = setTimeout(giveUp, TIMEOUT_MS);
+    // Once the storage is open, only its waiting calls keep the process alive.
+    if (this.#hasWorked) timer.unref();
     signal?.addEventListener('abort', giveUp);
     try {
       return await Promise.race([this.credentials.call(undefined), givenUp]);
     } catch (error) {
-      throw outage(`the function failed: ${error instanceof Error ? error.message : String(error)}`);
+      throw outage(`the function failed: ${String((error as Partial<Error> | null)?.message ?? error)}`);
     } finally {
       clearTimeout(timer);
       signal?.removeEventListener('abort', giveUp);

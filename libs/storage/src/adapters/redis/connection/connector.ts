@@ -259,7 +259,7 @@ function tlsOptions({ seeds, skipsVerification }: RedisTarget, own: ConnectionOp
   return { ...(!own?.servername && { checkServerIdentity }), ...(skipsVerification && { rejectUnauthorized: false }), ...own };
 }
 
-function isRejectedLogin(error: unknown): boolean {
+export function isRejectedLogin(error: unknown): boolean {
   return /WRONGPASS|NOAUTH|invalid password/.test(String(error));
 }
 

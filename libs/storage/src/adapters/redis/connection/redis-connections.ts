@@ -13,7 +13,7 @@ import { CLEAN_UP_FORMAT_VERSION, COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS
 import type { KeyNames } from '../schema/key-names.js';
 import { Broadcaster } from './broadcaster.js';
 import type { Connection } from './connection.js';
-import { Connector } from './connector.js';
+import { Connector, isRejectedLogin } from './connector.js';
 import { ReconnectingClient } from './reconnecting-client.js';
 import { parseRedisUrl } from './redis-url.js';
 import { isMoving, startupError } from './reply-errors.js';
@@ -57,6 +57,7 @@ export class RedisConnections {
   /** Aborts the wait for Redis. It is set only during `open`. */
   #giveUp: ((error: OrchdError) => void) | null = null;
   #closing = false;
+  #hasReportedLogin = false;
 
   constructor(private readonly parts: ConnectionParts) {
     const { options, names, processId, clock, random, warn } = parts;
@@ -83,7 +84,7 @@ export class RedisConnections {
         void this.outage.probe();
         parts.onReady();
       },
-      onRetryFailed: (error) => this.#giveUpIfUnusable(error),
+      onRetryFailed: (error) => this.#retryFailed(error),
       onLost: (error) => this.#lost(error),
     });
     this.blocking = new ReconnectingClient({
@@ -176,7 +177,15 @@ export class RedisConnections {
     return true;
   }
 
+  /** A lost connection does not show that the login has stopped working, so that is reported separately, once per outage. */
+  #retryFailed(error: OrchdError): void {
+    if (this.#giveUpIfUnusable(error) || this.#giveUp !== null || this.#hasReportedLogin) return;
+    this.#hasReportedLogin = isRejectedLogin(error) || error.message.startsWith('credentials:');
+    if (this.#hasReportedLogin) this.parts.warn('cannot log in to Redis', { reason: error.message });
+  }
+
   #lost(error: OrchdError): void {
+    this.#hasReportedLogin = false;
     if (this.#giveUpIfUnusable(error)) return;
     if (!isPermanent(error)) this.outage.lost(error);
     this.broadcaster.reconnect(error);
