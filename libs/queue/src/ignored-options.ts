@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, type TransactionOption } from '@orchd/storage/core';
+import { counterpartOf } from '@orchd/storage/internal';
 import type { Log } from './logging/log.js';
 
 /** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
@@ -39,7 +40,9 @@ export class IgnoredOptions {
     if (typeof options !== 'object') return this.warn(`${subject}: a ${typeof options} has no effect, expected { ${known.join(', ')} }`);
     for (const name in options) {
       if (known.includes(name) || internal.includes(name)) continue;
-      this.warn(`${subject}: the option ${inspect(name)} has no effect, expected { ${known.join(', ')} }`);
+      // The `delay` of a backoff is not the delay of a job.
+      const advice = known.includes('baseMs') ? '' : counterpartOf(name);
+      this.warn(`${subject}: the option ${inspect(name)} has no effect, expected { ${known.join(', ')} }${advice}`);
     }
   }
 

@@ -19,3 +19,4 @@ export type { SettingDefinition, SettingParser } from './settings/setting-text.j
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';
 export { unfinishedMove } from './moving/unfinished-moves.js';
 export { isFilling, memoryWarning } from './contract/memory-warning.js';
+export { counterpartOf } from './contract/foreign-options.js';

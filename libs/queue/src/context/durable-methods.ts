@@ -169,6 +169,8 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
 
   async #sleep(call: Call, requestedMs: number): Promise<void> {
     const { name } = call;
+    if (typeof name === 'number' && requestedMs === undefined)
+      throw invalidArgument('name', `is missing. Write ctx.sleep('name', ${String(name)})`);
     const ms = durationOf('ms', requestedMs);
     const state = this.#log.stamped(await this.#log.named('sleep', name, stateOf));
     await this.#wait(call, () => this.port.call('wait', { kind: 'sleep', name, ms, state }));

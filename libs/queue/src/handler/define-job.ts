@@ -1,5 +1,5 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
-import { checkObject } from '@orchd/storage/internal';
+import { checkObject, counterpartOf } from '@orchd/storage/internal';
 import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
@@ -101,7 +101,10 @@ export function defineJob(type: string, options: JobDefinitionOptions = {}): Job
   const known: readonly string[] = [...Object.keys(REQUEST_DEFAULTS), ...WORKER_OPTIONS, 'group'];
   const [unknown] = Object.keys(membersOf(options, (name) => !known.includes(name)));
   if (unknown !== undefined)
-    throw new InvalidArgumentError(unknown, `is not an option of defineJob('${type}'), which takes ${known.join(', ')}`);
+    throw new InvalidArgumentError(
+      unknown,
+      `is not an option of defineJob('${type}'), which takes ${known.join(', ')}${counterpartOf(unknown)}`,
+    );
   const own: HandlerOptions = Object.freeze(membersOf(options, (name) => known.includes(name)));
   checkHandlerOptions(type, own);
   const defaults = defaultsOf(own);

@@ -1,5 +1,14 @@
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage/core';
-import { checkDuration, checkObject, checkOptions, is, rephrased, shownValue, type OptionChecks } from '@orchd/storage/internal';
+import {
+  checkDuration,
+  checkObject,
+  checkOptions,
+  is,
+  rephrased,
+  shownValue,
+  type OptionChecks,
+  counterpartOf,
+} from '@orchd/storage/internal';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
@@ -101,7 +110,7 @@ function checkBackoff(field: string, { delayMs, baseMs, capMs, jitter = 0 }: Bac
 export function checkSteps(field: string, steps: StepOptions): void {
   checkObject(field, steps);
   const [unknown] = checkStepOptions(steps, `${field}.`);
-  if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, 'is not an option of a step');
+  if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of a step${counterpartOf(unknown)}`);
 }
 
 function checkBatch(field: string, batch: BatchOptions): void {

@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from '@orchd/storage/core';
+import { counterpartOf } from '@orchd/storage/internal';
 import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage/core';
 import { hash } from 'node:crypto';
 import { timestampMs, type Instant } from './instant.js';
@@ -153,7 +154,7 @@ const REQUEST_FIELDS = new Set([
 /** @param sentAs the request as its sender wrote it. Its fingerprint decides whether a reused id or key is the same request (R11). */
 export function toNewJob(request: JobRequest, handler: RequestDefaults, defaults: JobDefaults, sentAs: unknown, omit?: OnOmission): NewJob {
   for (const name in request)
-    if (!REQUEST_FIELDS.has(name)) throw new InvalidArgumentError(name, `is not a job option${adviceFor(request)}`);
+    if (!REQUEST_FIELDS.has(name)) throw new InvalidArgumentError(name, `is not a job option${adviceFor(request) || counterpartOf(name)}`);
   if (request.type === undefined) throw new InvalidArgumentError('type', 'is missing');
   const job = resolve(request, handler, defaults, omit);
   // `JobBatch` computes the fingerprint of a parent.

@@ -61,6 +61,8 @@ function registerAll(registry: HandlerRegistry, handlers: HandlerDefinitions | r
       'must be an object such as { hello: async (job) => {} }, or an array of definition.handler(fn)',
     );
   }
+  if ('options' in handlers && typeof (handlers as { type?: unknown }).type === 'string')
+    throw new InvalidArgumentError('handlers', 'must be an array, even for one handler: [definition.handler(fn)]');
   for (const [type, definition] of Object.entries<unknown>(handlers)) {
     if (typeof definition !== 'object' || definition === null || !hasOptions(definition)) {
       registry.register(type, definition as Handler);

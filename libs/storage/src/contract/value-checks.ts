@@ -1,5 +1,6 @@
 // Validates arguments and options, for every package. Each check throws an InvalidArgumentError for the given field.
 import { InvalidArgumentError, rephrased } from './errors.js';
+import { counterpartOf } from './foreign-options.js';
 import { LIMITS, type Lease } from './job-record.js';
 import { ownString } from './own-string.js';
 
@@ -89,7 +90,7 @@ export function shownValue(value: unknown): string {
 /** Rejects unknown options, because a misspelled option would otherwise be ignored silently. Options that are undefined are allowed. */
 export function refuseUnknownOptions(owner: string, others: object): void {
   const unknown = Object.entries(others).find(([, value]) => value !== undefined);
-  if (unknown !== undefined) throw new InvalidArgumentError(unknown[0], `is not an option of ${owner}`);
+  if (unknown !== undefined) throw new InvalidArgumentError(unknown[0], `is not an option of ${owner}${counterpartOf(unknown[0])}`);
 }
 
 /** Throws `invalid_argument` for the field unless the value is valid. */

@@ -1,0 +1,57 @@
+import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { createQueue, defineJob, type Queue } from 'orchd';
+import { Guide } from '../harness/guide.js';
+
+const GUIDE_LINES = ['bullmq', 'pg-boss'].flatMap((rival) => new Guide(`getting-started/from-${rival}.md`).text.split('\n'));
+const warnings: string[] = [];
+const log = { debug: () => undefined, warn: (line: string) => warnings.push(line), error: () => undefined };
+const open = (options: object) => createQueue({ storage: 'memory', log, ...options });
+const mail = defineJob('mail');
+let queue: Queue;
+
+beforeAll(async () => {
+  queue = await open({ handlers: [mail.handler((_, ctx) => Reflect.apply(ctx.sleep, ctx, [1000]) as unknown)] });
+});
+afterAll(() => queue.close());
+
+const PLACES = {
+  request: (options: object) => queue.enqueue({ type: 'mail', ...options }),
+  definition: async (options: object) => defineJob('mail', options),
+  handler: (options: object) => open({ handlers: { mail: { handle: () => null, ...options } } }),
+  defaults: (defaults: object) => open({ queues: { mail: { defaults } } }),
+  createQueue: open,
+};
+
+it.each<[string, keyof typeof PLACES]>([
+  ['delay', 'request'],
+  ['jobId', 'request'],
+  ['singletonKey', 'request'],
+  ['attempts', 'definition'],
+  ['retryLimit', 'defaults'],
+  ['concurrency', 'handler'],
+  ['connection', 'createQueue'],
+])('rejects %s in a %s, and advises what the moving guides do', async (foreign, place) => {
+  const error = await PLACES[place]({ [foreign]: 1 }).catch((thrown: unknown) => thrown);
+  expect(error).toMatchObject({ code: 'invalid_argument' });
+  const advised = /counterpart is (\w+)/.exec(String(error))?.[1];
+  expect(GUIDE_LINES).toContainEqual(expect.stringMatching(`^\\|[^|]*\\b${foreign}\\b[^|]*\\|.* ${advised}: `));
+});
+
+it('advises log for logger', async () => {
+  await expect(open({ logger: log })).rejects.toThrow(/counterpart is log$/);
+});
+
+it("gives the same advice for the second argument of enqueue, but not for a backoff's delay", async () => {
+  await queue.enqueue({ type: 'mail', delayMs: 3_600_000, backoff: { delay: 1 } as never }, { delay: 1 } as never);
+  expect(warnings.filter((line) => line.includes('counterpart'))).toEqual([
+    expect.stringMatching(/^second argument.*delayMs in a job request$/),
+  ]);
+});
+
+it('reports that a sleep has no name', async () => {
+  await expect(queue.enqueueAndWait({ type: 'mail', maxAttempts: 1 })).rejects.toThrow("name: is missing. Write ctx.sleep('name', 1000)");
+});
+
+it('reports that a single handler needs an array', async () => {
+  await expect(open({ handlers: mail.handler(() => null) })).rejects.toThrow('handlers: must be an array');
+});
