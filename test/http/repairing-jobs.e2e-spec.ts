@@ -67,6 +67,9 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
   it('retries the parent and the grandparent of a retried child, which wait for it again', async () => {
     const { root, leaves } = await deadTree(branch({ depth: 2 }));
     const { page, complaints } = await open(`job=${leaves[0]}`);
+    expect(await page.innerText('#timeline pre')).toMatch(/^broken\n +at .*leaf\.mjs:3:/);
+    expect(await page.locator('article h2').allInnerTexts()).not.toContain('Log');
+    expect((await page.locator('article button').allInnerTexts()).slice(-2)).toEqual(['Copy as curl', 'Delete…']);
     await page.click('article >> text="Retry"');
     await page.locator('dialog >> text=Retry 2 dead parents too?').waitFor();
     expect(await page.textContent('dialog')).not.toMatch(/would remain|Keep this page open/);
@@ -79,13 +82,15 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
   it('runs a done job again, after stating what repeats', async () => {
     const jobs = new JobClient(service);
     const { id } = await jobs.reached(await jobs.accepted(branch({ depth: 1, text: 'good' })), 'done');
-    for (const outcome of ['This is the new job.', 'The job has already been run again.']) {
+    for (const outcome of ['The job will run again. This is the new job.', 'The job has already been run again.']) {
       const { page, complaints } = await open(`job=${id}`);
       await page.click('article >> text=Run again…');
       expect(await page.innerText('dialog form')).toMatch(/repeats all of the job's work.*: "below"\./);
       await page.click('dialog >> text="Run again"');
       await page.getByText(outcome).waitFor();
       expect([page.url().includes(id), complaints]).toEqual([false, []]);
+      await page.click('article dt:text-is("Copy of") + dd a');
+      await page.locator('article p.m', { hasText: id }).waitFor();
     }
     expect((await get<JobPageDto>('/jobs?type=branch')).jobs).toHaveLength(2);
   });
@@ -118,7 +123,12 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
 
   it('lets an edited child finish before it retries a parent that would not wait', async () => {
     const { root, leaves } = await deadTree({ type: 'sum', children: [{ type: 'leaf', payload: 'bad' }] });
+    await service.post(`/jobs/${leaves[0]}/retry`);
+    await resultOf(leaves[0]!);
+    await service.post('/queues/leaves/pause');
     const { page } = await open(`job=${leaves[0]}`);
+    // The child has died twice, and its last error shows only its own stack.
+    expect(await page.locator('#timeline pre').nth(1).innerText()).toMatch(/^broken\n +at .*$/);
     await page.click('text=Edit and retry…');
     await page.fill('[name=payload]', '"edited"');
     expect(await page.textContent('dialog')).not.toContain('Start over');

@@ -178,7 +178,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     await page.click('#timeline >> text=Force cancel…');
     await page.click('dialog >> text="Force cancel 1 job"');
     await page.locator('text=The clean-up of the job was skipped').waitFor();
-    expect(await page.locator('article button').allInnerTexts()).toEqual(['Start over…', 'Delete…', 'Copy as curl']);
+    expect(await page.locator('article button').allInnerTexts()).toEqual(['Start over…', 'Copy as curl', 'Delete…']);
     expect(complaints).toEqual([]);
   });
 

@@ -280,7 +280,7 @@ function selectionBar(
     ${canTakeAll ? button(`Select all ${total} matching jobs`.replace('  ', ' '), actions.selectAll) : nothing}
     ${button('Clear', actions.clear)}
     <div class="row">
-      ${verbs.length === 0 ? html`<span>Select jobs in the same state to act on them</span>` : verbs.map((verb, index) => button(`${VERB_LABELS[verb]}…`, () => actions.act(verb), index === 0 && !isMixed ? 'main' : ''))}
+      ${verbs.length === 0 ? html`<span>Select jobs in the same state to act on them</span>` : verbs.map((verb, index) => button(`${VERB_LABELS[verb]}…`, () => actions.act(verb), index === 0 && !isMixed ? 'main' : verb))}
     </div>
   </div>`;
 }

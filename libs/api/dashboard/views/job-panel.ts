@@ -21,7 +21,7 @@ import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 import { askToCancelDead, askToRunAgain, askToStartOver, editAndRetry } from './job-repair.js';
 import { isStranded } from '@orchd/api/problems';
-import { timelineSection, waitAction } from './timeline.js';
+import { lastFailure, timelineSection, waitAction } from './timeline.js';
 
 export interface PanelActions {
   readonly perform: Perform;
@@ -41,12 +41,13 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       <p>${job}</p>
       <p><a href=${linkTo({ view: 'audit', text: address.job })}>Check whether an operator deleted it</a></p>
     </article>`;
-  const { id, type, state, payload, result, log, progress, cancel_requested: isCancelled } = job;
+  const { id, type, state, payload, result, progress, cancel_requested: isCancelled } = job;
   const act = (verb: Verb) => () => perform(() => actOnOne(verb, job));
   const verbs = verbsOf(job);
   // The timeline's own button can be far down the panel.
   const wait = job.timeline.find(({ status }) => status === 'waiting');
   const { repairs = [] } = job;
+  const { log, stack } = splitLog(job);
   const notice = noticeText(job);
   const offersStartOver = repairs.some(({ action }) => action === 'start_over') || (!job.parent && job.no_retry?.reason === 'cleaned_up');
   const emptied = html`<p><small>It was removed when the job finished.</small></p>`;
@@ -64,19 +65,31 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       ${wait && !verbs.includes('run') ? waitAction(job, wait, data, perform) : nothing}
       ${offersStartOver ? actionButton('Start over…', () => perform(() => askToStartOver(job))) : nothing}
       ${state === 'done' && !job.emptied && !job.parent ? actionButton('Run again…', () => perform(() => askToRunAgain(job))) : nothing}
-      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !job.no_retry ? 'main' : ''))}
+      ${verbs.filter((verb) => verb !== 'delete').map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !job.no_retry ? 'main' : ''))}
       ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(job))) : nothing}
       ${state === 'dead' && !job.emptied && !job.no_retry && !job.clean_up ? actionButton(BUTTON_LABELS.cancel, () => perform(() => askToCancelDead(job))) : nothing}
       ${button('Copy as curl', () => copy(asCurl(id)))}
+      ${verbs.includes('delete') ? actionButton(BUTTON_LABELS.delete, act('delete'), 'risk delete') : nothing}
     </div>
     ${repairs.length === 0 ? nothing : section('Repairs', html`${repairs.map(({ message }) => html`<p>${escapeControls(message)}</p>`)}`)}
     ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
-    ${timelineSection(job, data, perform)} ${log.length === 0 ? nothing : section('Log', html`<pre>${log.join('\n')}</pre>`)}
+    ${timelineSection(job, stack, data, perform)} ${log.length === 0 ? nothing : section('Log', html`<pre>${log.join('\n')}</pre>`)}
     ${section('Payload', job.emptied ? emptied : value(payload))}
     ${Object.keys(job.meta).length === 0 ? nothing : section('Meta', value(job.meta))}
     ${section('Result', state === 'done' ? (job.emptied ? emptied : value(result)) : html`<p><small>A job has a result only when it is done.</small></p>`)}
     ${section('Settings', settings(job))}
   </article>`;
+}
+
+/** The last attempt appends its stack frames to the log. They stay there unless they contain the location of the last error. */
+function splitLog({ log, timeline }: OpenJob): Record<'log' | 'stack', readonly string[]> {
+  const firstFrame = log.findLastIndex((line) => !/^at .*(:\d+:\d+|\))$/.test(line)) + 1;
+  const location = lastFailure(timeline)?.place?.split(' on ')[0];
+  const thrownAt = log.findLastIndex((line) => line.includes(`${location}:`));
+  if (!location || thrownAt < firstFrame) return { log, stack: [] };
+  // After a manual retry, the frames can directly follow those of an earlier error.
+  const start = timeline.some(({ kind, attempt }) => kind === 'attempt' && attempt === undefined) ? thrownAt : firstFrame;
+  return { log: log.slice(0, start), stack: log.slice(start) };
 }
 
 function section(title: string, content: TemplateResult): TemplateResult {
@@ -157,11 +170,14 @@ function settings(job: JobDto): TemplateResult {
   return facts(Object.entries(values).map(([name, text]) => [name, html`<bdi>${text}</bdi>`]));
 }
 
-function relations({ parent, group, unique, queue, no_retry: noRetry }: JobDto, address: Address): Content {
+function relations({ parent, group, unique, queue, no_retry: noRetry, dedupe_key: key }: JobDto, address: Address): Content {
   const rate = group?.rate ? ` and ${count(group.rate.jobs)} per ${duration(group.rate.per_ms)}` : '';
   const pairs: [string, TemplateResult][] = [];
   const link = (id: string) => html`<a href=${linkTo(withJob(address, id))} title=${id}><code>${shortId(id)}</code></a>`;
   if (parent) pairs.push(['Parent', link(parent)]);
+  // Only the dedupe key of a copy records its original.
+  const original = key?.match(/^start-over:(.+):\d+$/)?.[1];
+  if (original) pairs.push(['Copy of', link(original)]);
   if (noRetry?.copy) pairs.push(['Started over as', link(noRetry.copy)]);
   if (group) pairs.push(['Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time${rate}</small>`]);
   if (unique) pairs.push(['Unique key', html`<bdi>${unique.key}</bdi> <small>held until the job has ${unique.until}</small>`]);

@@ -91,10 +91,11 @@ export function askToCancelDead({ id, type, child_counts: counts }: OpenJob): Pr
   });
 }
 
-async function startOver(id: string, change: object): Promise<void> {
+async function startOver(id: string, change: { done?: true; payload?: unknown }): Promise<void> {
   const copy = await call<AcceptedJobDto>('POST', `${pathOf('jobs', id)}/start-over`, {}, change);
   location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
-  toast(copy.created === false ? 'The job has already been run again. This is its copy.' : 'Started over. This is the new job.');
+  const [outcome, action] = change.done ? ['The job will run again', 'run again'] : ['Started over', 'started over'];
+  toast(copy.created === false ? `The job has already been ${action}. This is its copy.` : `${outcome}. This is the new job.`);
 }
 
 function savedWorkNote({ parent, child_counts: counts, timeline }: OpenJob): string {

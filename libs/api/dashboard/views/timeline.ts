@@ -27,11 +27,12 @@ const VALUE_LENGTH = 80;
 const ERROR_LENGTH = 300;
 
 /** Shows what happened to a job as rows with bars, and what it is waiting for now. */
-export function timelineSection(job: OpenJob, data: PageData, perform: Perform): TemplateResult {
+export function timelineSection(job: OpenJob, stack: readonly string[], data: PageData, perform: Perform): TemplateResult {
   const { now } = data;
   const scale = timelineScale(job.timeline, now);
   let attemptUntil = -Infinity;
   const retryable = retryableSteps(job);
+  const failure = lastFailure(job.timeline);
   const rows = job.timeline.map((entry) => {
     const { kind, status, started_at: start, finished_at: end, error, place, until } = entry;
     const isNested = kind !== 'attempt' && (start ?? 0) < attemptUntil;
@@ -52,7 +53,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
       <span class="took">${span?.ms ? duration(span.ms) : ''}</span>
       <div class="more">
         ${detail ? folded(detail, VALUE_LENGTH, html`<code><bdi>${detail}</bdi></code>`) : nothing}
-        ${error === undefined ? nothing : folded(error, ERROR_LENGTH, errorBox(error, place))}
+        ${error === undefined ? nothing : folded(error, ERROR_LENGTH, errorBox(error, place, entry === failure ? stack : []))}
         ${status === 'failed' && until !== undefined ? html`<p>Next attempt ${fromNow(until, now)}</p>` : nothing}
         ${kind === 'clean_up' && status === 'running' ? html`<p>${actionButton('Force cancel…', () => perform(() => actOnOne('force', job)))}</p>` : nothing}
         ${retryable.has(entry) ? html`<p>${actionButton('Retry from here…', () => perform(() => askToRetryFrom(job, entry.name!)))}</p>` : nothing}
@@ -75,6 +76,10 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
     </ol>
     <small>Enqueued on ${dateTime(job.created_at)}.${scale.isShortened ? ' Long periods are not drawn to scale.' : ''}</small>
   </section>`;
+}
+
+export function lastFailure(timeline: readonly TimelineEntryDto[]): TimelineEntryDto | undefined {
+  return timeline.findLast(({ kind, status }) => kind === 'attempt' && status === 'failed');
 }
 
 /** Shows only the start of a long text until the user opens it. */
@@ -137,8 +142,8 @@ function sendSignal(id: string, name: string): Promise<void> {
   });
 }
 
-function errorBox(message: string, place: string | undefined): TemplateResult {
-  const [first = '', ...rest] = message.split('\n');
+function errorBox(message: string, place: string | undefined, stack: readonly string[]): TemplateResult {
+  const [first = '', ...rest] = [...message.split('\n'), ...stack.map((frame) => `  ${frame}`)];
   return html`<pre><bdi><b>${first}</b>${rest.length > 0 ? `\n${rest.join('\n')}` : ''}</bdi></pre>
     ${place === undefined ? nothing : html`<small>${place.includes(' on ') ? 'At' : 'In the process'} <bdi>${place}</bdi></small>`}`;
 }
