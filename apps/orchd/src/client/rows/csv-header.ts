@@ -21,7 +21,7 @@ export function looksLikeData(value: string): boolean {
   return kindOf(value) !== undefined;
 }
 
-function kindOf(value: string): string | undefined {
+export function kindOf(value: string): string | undefined {
   return Object.entries(KINDS).find(([, pattern]) => pattern.test(value))?.[0];
 }
 
@@ -64,17 +64,24 @@ export function renameAdvice(headerLine: number): string {
 }
 
 /** A title or the details of an export have fewer values than the table below them. */
-function rejectTitle(header: CsvRecord, below: readonly CsvRecord[]): void {
+export function tableBelowTitle(header: CsvRecord, below: readonly CsvRecord[]): CsvRecord | undefined {
   const names = header.cells.filter(hasValue).length;
   const indexColumns = hasValue(header.cells[0]!) ? 0 : 1;
   const isWider = ({ cells }: CsvRecord): boolean => cells.slice(indexColumns).filter(hasValue).length > names;
   const table = below.find(
     (record, i) => isWider(record) && i + 1 < below.length && isWider(below[i + 1]!) && !looksLikeData(trimmedValues(record)[0]!),
   );
-  if (!table || trimmedValues(table).some((value) => KINDS.email.test(value))) return;
+  return table && !trimmedValues(table).some((value) => KINDS.email.test(value)) ? table : undefined;
+}
+
+function rejectTitle(header: CsvRecord, below: readonly CsvRecord[]): void {
+  const table = tableBelowTitle(header, below);
+  if (!table) return;
   const advice = [
     `If line ${table.line} is the header, pass --header-line ${table.line}`,
-    names === 1 ? ONE_COLUMN_ADVICE : 'Otherwise, name every column, and quote the values that contain the delimiter',
+    header.cells.filter(hasValue).length === 1
+      ? ONE_COLUMN_ADVICE
+      : 'Otherwise, name every column, and quote the values that contain the delimiter',
   ];
   throw new LineError(header.line, `looks like a title, because line ${table.line} has more columns. ${advice.join('. ')}`);
 }

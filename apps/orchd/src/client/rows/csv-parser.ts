@@ -17,6 +17,7 @@ export interface CsvRecord {
   readonly cells: readonly Cell[];
   /** Only the last record of a file can lack a line break. */
   readonly hasLineBreak: boolean;
+  readonly followsEmptyRow: boolean;
 }
 
 /**
@@ -29,6 +30,7 @@ export class CsvParser {
   #open: { text: string; spaced: boolean } | undefined;
   #length = 0;
   #startLine: number;
+  #wasEmpty = false;
 
   constructor(
     private readonly delimiter: string,
@@ -48,11 +50,12 @@ export class CsvParser {
       at = this.#open ? this.#readQuoted(line, at, end) : this.#readCell(line, at, end);
       if (this.#open) return undefined;
     }
-    const record = { line: this.#startLine, cells: this.#cells, hasLineBreak: end < line.length };
+    const record = { line: this.#startLine, cells: this.#cells, hasLineBreak: end < line.length, followsEmptyRow: this.#wasEmpty };
     this.#cells = [];
     this.#length = 0;
     this.#startLine = this.nextLine;
-    return record.cells.some(hasValue) ? record : undefined;
+    this.#wasEmpty = !record.cells.some(hasValue);
+    return this.#wasEmpty ? undefined : record;
   }
 
   finish(): void {

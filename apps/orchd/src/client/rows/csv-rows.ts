@@ -3,6 +3,7 @@ import { UsageError } from '../../cli/command-error.js';
 import { checkSingleColumn, DELIMITERS, detectDelimiter } from './csv-delimiter.js';
 import { checkHeader, columnNames, isRule, looksLikeData, ONE_COLUMN_ADVICE, renameAdvice } from './csv-header.js';
 import { CsvParser, hasValue, sampleRecords, type CsvRecord } from './csv-parser.js';
+import { findTitledTable, rejectFooter, TOTAL } from './csv-report.js';
 import { LineError, lookAhead, quote, warnAbout, type Row } from './text-lines.js';
 
 /** The delimiter and the header are judged by a sample of at most this size, before the first row is yielded. */
@@ -37,19 +38,28 @@ export async function* csvRows(source: AsyncIterableIterator<string>, options: C
   const hasHeader = columns === undefined || headerLine !== undefined;
   const clues = { extension: extname(options.file).toLowerCase(), columns: hasHeader ? undefined : columns.length };
   const delimiter = options.delimiter ?? preamble.delimiter ?? detectDelimiter(start, firstLine, clues);
+  const sample = sampleRecords(start, delimiter, firstLine);
+  let titled = hasHeader && headerLine === undefined ? findTitledTable(sample) : undefined;
+  if (titled && (options.delimiter ?? preamble.delimiter) === undefined) {
+    // The title may have misled the detection, so the table alone must give the same delimiter.
+    const { line } = titled.header;
+    if (detectDelimiter(start.slice(line - firstLine), line, clues) !== delimiter) titled = undefined;
+  }
   const parser = new CsvParser(delimiter, firstLine);
   let table = hasHeader ? undefined : new CsvTable(undefined, options);
   for await (const line of lines) {
     const record = parser.read(line);
-    if (!record) continue;
+    if (!record || (titled && record.line < titled.header.line)) continue;
     if (table) {
+      if (titled) rejectFooter(titled, record);
       const value = table.toObject(record);
       if (value) yield { line: record.line, value };
     } else {
-      const below = sampleRecords(start, delimiter, firstLine).slice(1);
+      const below = sample.filter((row) => row.line > record.line);
       if (headerLine === undefined) checkHeader(record, below);
       if (options.delimiter === undefined) checkSingleColumn(record, below);
       table = new CsvTable(record, options);
+      if (titled) warnAbout(record.line, 'is used as the header, and the lines above it are skipped as a title');
     }
   }
   parser.finish();
@@ -76,7 +86,6 @@ async function skipPreamble(
 
 /** A comment, a code fence, or the row count that database clients print. */
 const NOTE = /^(#\s|```|\(\d+ rows?\b)/;
-const TOTAL = /^(grand |sub)?totals?:?$/i;
 
 /**
  * Turns the records below a header into objects of strings. The values of a row depend only on that row and on the header, so that its

@@ -132,6 +132,7 @@ it.each<[string, string, object[], Options?]>([
   ['a,b\nx,y\na,b\n', 'line 3: repeats the header', [{ a: 'x', b: 'y' }]],
   ['a;b;c, d\n1,5;"x\ny";2,5\n', 'split at ";"', [{ a: '1,5', b: 'x\ny', 'c, d': '2,5' }]],
   ['a,b\nTotal,\n', 'line 2: looks like a row of totals', [{ a: 'Total', b: '' }]],
+  ['a,b\nFees Total,3\n', 'line 2: looks like a row of totals', [{ a: 'Fees Total', b: '3' }]],
   ['country,2024\nNorway,5\n', '--header-line 1', [{ country: 'Norway', 2024: '5' }]],
   ['sku,2024-01-31\nA,5\n', '--header-line 1', [{ sku: 'A', '2024-01-31': '5' }]],
   ['"a,b"\n"x,y"\n', 'remove the quotes around each line', [{ 'a,b': 'x,y' }]],
@@ -164,6 +165,51 @@ it.each<[string, string, Options, object]>([
 ])('yields no row of %j, and suggests %s, which resolves the problem', async (input, flag, options, first) => {
   expect(await read(input, { file: 'rows.csv' })).toEqual({ rows: [], error: expect.stringContaining(flag) });
   expect([((await valuesOf(input, options)) as object[])[0], warnings]).toEqual([first, []]);
+});
+
+describe('a file with a title', () => {
+  const TABLE = 'shop,day,sales\nNorth,2025-05-01,7\n"South\nEast",2025-05-02,8\nWest,,\nHill,2025-05-03,n/a\n\nTotal Tools,2025-05-04,9\n';
+
+  it.each([
+    ['Sales\n', 2, ','],
+    ['Sales, May\n\n', 3, ';'],
+    ['\n"Sales\nin May",,\n,,\n', 5, ','],
+    ['Sales\nAccount\t4711\nOwner\tAnn\n\n', 5, '\t'],
+    ['Report:,Sales\nBy:,Ann\n', 3, ','],
+  ])('is read like the plain table below %j', async (title, line, delimiter) => {
+    const table = TABLE.replaceAll(',', delimiter);
+    expect(await valuesOf(title + table, {})).toEqual(await valuesOf(table, {}));
+    expect(warnings).toEqual([expect.stringContaining(`line ${line}: is used as the header`)]);
+  });
+
+  it.each([
+    ['Total,,24', 'line 10: looks like a row of totals'],
+    ['Shops Total,,24', 'line 10: looks like a row of totals'],
+    ['Total for May,,EUR 24', 'line 10: looks like a row of totals'],
+    [',Subtotal:,24', 'line 10: looks like a row of totals'],
+    [',,24', 'line 10: looks like a row of totals'],
+    ['clerk,hired,hours', 'line 10: looks like a second table'],
+    ['\nclerk,2024,2025', 'line 11: looks like a second table'],
+    [',,\nReturns,,', 'line 11: looks like a second table'],
+  ])('stops at %j, unless the suggested --header-line is passed', async (footer, message) => {
+    const input = `Sales\n${TABLE}${footer}\n`;
+    const { rows, error } = await read(input);
+    expect([rows.length, error]).toEqual([5, expect.stringMatching(`^${message}.*--header-line 2$`)]);
+    expect(await valuesOf(input, { headerLine: 2 })).toHaveLength(6);
+  });
+
+  it.each([
+    ['one column of names', 'name\nLee,Ann\nBerg,Bo\nDahl,Cy\n'],
+    ['one column of addresses', 'street\nOld Mill, rear\nMain St, 12\nHigh St, 14\n'],
+    ['a table without a header', 'Ages\n\nAnn,34\nBo,27\nCy,51\n'],
+    ['a narrower table above', `name,city\nAnn,Oslo\n\n${TABLE}`],
+    ['details that resemble a table', `Sales\nBy,Ann\nFrom,2025-05-01\nTo,2025-05-31\n\n${TABLE}`],
+    ['a pivot table above', 'Sales\nshop,2024,2025\nNorth,1,2\n\na,b,c,d\n1,2,3,4\n5,6,7,8\n'],
+    ['a row of units', 'Parcels\nitem,weight\ntext,kg\nBox,3\nBag,4\n'],
+    ['a misleading delimiter', 'Prices\nitem;shop;net, EUR\nBox;North;1,5\nBag;South;2,5\n'],
+  ])('is rejected if it has %s', async (_, input) => {
+    expect(await read(input)).toEqual({ rows: [], error: expect.stringContaining('line 1: looks like a title') });
+  });
 });
 
 it('rejects options that do not fit the file', async () => {

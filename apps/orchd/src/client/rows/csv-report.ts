@@ -1,0 +1,52 @@
+import { isRule, kindOf, looksLikeData, tableBelowTitle } from './csv-header.js';
+import { hasValue, trimmedValues, widthOf, type CsvRecord } from './csv-parser.js';
+import { LineError } from './text-lines.js';
+
+/** The table below the title of a report. */
+export interface TitledTable {
+  readonly header: CsvRecord;
+  /** For each column, the kind of data that both of the first two rows have in it, if any. */
+  readonly kinds: readonly (string | undefined)[];
+}
+
+export const TOTAL = /(^|\s)(sub-?)?totals?:?$/i;
+const MENTIONS_TOTAL = /\b((sub)?totals?|sum)\b/i;
+
+/** Returns the table below a title, if its header is certain. It only applies to files that `checkHeader` would reject. */
+export function findTitledTable(sample: readonly CsvRecord[]): TitledTable | undefined {
+  const records = sample.filter((record, i) => i === 0 || !isRule(record));
+  if (!records[0] || !tableBelowTitle(records[0], records.slice(1))) return undefined;
+  const counts = records.map(({ cells }) => cells.filter(hasValue).length);
+  for (const [i, header] of records.slice(0, -2).entries()) {
+    // Details are pairs of a label and a value. Several wider rows are a table whose header was not recognized.
+    if (counts.slice(0, i).filter((count) => count > 2).length > 1) break;
+    const names = trimmedValues(header).slice(0, widthOf(header));
+    if (counts[i]! <= Math.max(1, ...counts.slice(0, i)) || names.some((name) => looksLikeData(name) || name.endsWith(':'))) continue;
+    // A subtitle can have several values. Any other row of words may start a table, whose rows must not be skipped.
+    if (counts[i + 1]! > names.length) continue;
+    const [first, second] = records.slice(i + 1, i + 3).map((row) => trimmedValues(row).map(kindOf));
+    const kinds = names.map((name, column) => (name !== '' && first![column] === second![column] ? first![column] : undefined));
+    const mayBeDetails = names.length === 2 && Math.max(...counts) > 2;
+    const mayBeOneColumn = header.cells[1]!.spaced && !header.followsEmptyRow;
+    return i > 0 && kinds.some(Boolean) && !names.includes('', 1) && !mayBeDetails && !mayBeOneColumn ? { header, kinds } : undefined;
+  }
+  return undefined;
+}
+
+/** Throws at a row of totals or at the start of a second table, because reports often have them below their rows. */
+export function rejectFooter({ header, kinds }: TitledTable, record: CsvRecord): void {
+  if (isRule(record)) return;
+  const values = trimmedValues(record);
+  const labels = values.filter((value) => /[\p{L}\d]/u.test(value) && kindOf(value) !== 'number');
+  const fits = kinds.flatMap((kind, i) => (kind ? [kindOf(values[i] ?? '') === kind] : []));
+  const lacksFirstValue = values[header.cells.findIndex(hasValue)] === '';
+  const isTotal =
+    TOTAL.test(values.find(Boolean)!) ||
+    (labels.length === 0
+      ? lacksFirstValue
+      : MENTIONS_TOTAL.test(labels[0]!) && (labels.length === 1 || values.slice(0, kinds.length).includes('')));
+  const isHeader = !values.some(looksLikeData) && kinds.every((kind, i) => !kind || values[i] !== '');
+  if (!isTotal && !isHeader && !(record.followsEmptyRow && fits.includes(false))) return;
+  const advice = `Remove the lines that are not rows of the table. If this line is an ordinary row, pass --header-line ${header.line}`;
+  throw new LineError(record.line, `looks like ${isTotal ? 'a row of totals' : 'a second table or a note'}. ${advice}`);
+}
