@@ -148,30 +148,34 @@ notified AS (SELECT)`,
 const WAITS_FOR = sinceVersion2('job.waits_for', 'NULL::text');
 /** Once it is delayed, such a job would count as the holder of the only slot (R19). */
 const WOULD_TAKE_SLOT = `$6::bigint > ${NOW} AND job.waits_for = 'group' AND job.grp_limit = 1 AND job.started_at IS NOT NULL`;
+const NEW_CONTENT = 'payload = coalesce($4::text, payload), priority = coalesce($5, priority)';
 
 /**
  * Sets the payload ($4), the priority ($5) and the run time ($6) of a job, unless they are null (R29). A job that waits for its unique key
- * keeps waiting, and becomes due at its new time afterwards.
+ * keeps waiting, and becomes due at its new time afterwards. A finished job has its own update, because setting `turn` fires the trigger that
+ * saves a child's outcome, even in a parent that has been emptied since (R27).
  */
 export const UPDATE = changeJobs('update', {
   where: `${IS_NOT_EMPTIED} AND ${sinceVersion2(`(${WOULD_TAKE_SLOT}) IS NOT TRUE`, 'true')}`,
   change: `
 plan AS MATERIALIZED (
-  SELECT held.id, held.turn, greatest($6::bigint, now) AS due, is_queued AND $6 > now AS is_snoozed,
+  SELECT held.id, held.turn, held.state IN ('dead', 'cancelled') AS is_finished, greatest($6::bigint, now) AS due, is_queued AND $6 > now AS is_snoozed,
     is_queued AND $5::smallint <> job.priority AS is_moved, is_timed AND $6 > now AS is_postponed, is_timed AND $6 <= now AS is_promoted
   FROM held JOIN orchd.job ON ${IS_HELD},
     LATERAL (SELECT job.state = 'ready' OR (job.state = 'delayed' AND ${WAITS_FOR} IS NOT DISTINCT FROM 'group') AS is_queued) AS queued,
     LATERAL (SELECT job.state = 'delayed' AND coalesce(${WAITS_FOR}, '') NOT IN ('group', 'key') AS is_timed) AS timed
 ),
-job AS (
-  UPDATE orchd.job SET payload = coalesce($4::text, payload), priority = coalesce($5, priority),
+finished AS (UPDATE orchd.job SET ${NEW_CONTENT} FROM plan WHERE ${matches('job.id', 'plan.id')} AND is_finished RETURNING job.*),
+waiting_job AS (
+  UPDATE orchd.job SET ${NEW_CONTENT},
     state = CASE WHEN is_snoozed THEN 'delayed' WHEN is_promoted THEN 'ready' ELSE state END,
     run_at = CASE WHEN is_snoozed OR is_postponed OR is_promoted THEN due ELSE run_at END,
     ${sinceVersion2(`waits_for = CASE WHEN is_snoozed THEN NULL ELSE waits_for END,
     real_run_at = CASE WHEN is_snoozed THEN NULL WHEN waits_for = 'key' AND $6 IS NOT NULL THEN due ELSE real_run_at END,`)}
     turn = CASE WHEN is_snoozed OR is_moved OR is_postponed OR is_promoted THEN plan.turn ELSE job.turn END
-  FROM plan WHERE ${matches('job.id', 'plan.id')} RETURNING job.*
+  FROM plan WHERE ${matches('job.id', 'plan.id')} AND NOT is_finished RETURNING job.*
 ),
+job AS (SELECT * FROM finished UNION ALL SELECT * FROM waiting_job),
 ${notifyWaiting('job WHERE $6 IS NOT NULL')}`,
 }).single;
 
