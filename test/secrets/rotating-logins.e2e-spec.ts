@@ -1,6 +1,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { createQueue, hasCode, type CreateQueueOptions, type Queue } from 'orchd';
@@ -161,6 +163,16 @@ function onBothServers(): void {
     await server.create(login);
     expect([await reading, switches()]).toEqual([null, []]);
     expect(logged.filter((line) => line.includes('another server or database'))).toHaveLength(1);
+  });
+
+  it('starts the service with a URL from a named pipe, which can be read only once', async () => {
+    const pipe = join(fixture.folder(), 'url');
+    execFileSync('mkfifo', [pipe]);
+    const env = { [`ORCHD_${server.storage.toUpperCase()}_URL_FILE`]: pipe };
+    const service = fixture.launchBare({ flags: ['--port', '0', '--storage', server.storage], env });
+    await writeFile(pipe, server.url(await newLogin()));
+    await service.ready();
+    expect(await service.call('GET', '/stats')).toMatchObject({ status: 200, body: { storage: { kind: server.storage } } });
   });
 
   it('looks for stranded jobs with the login in their own URL', async () => {

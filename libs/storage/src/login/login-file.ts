@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { bareText, environmentText } from '../settings/setting-text.js';
 import type { Credentials, LoginAttempt, LoginSource } from './login-source.js';
@@ -22,11 +23,13 @@ export class LoginFile implements LoginSource {
 
   /** Returns undefined unless `url` is the content of the variable's file. */
   static of(variable: string, url: string, split: SplitUrl, warn?: (message: string, details: object) => void): LoginFile | undefined {
-    const env = { [`${variable}_FILE`]: environmentText(process.env, `${variable}_FILE`) };
+    const path = environmentText(process.env, `${variable}_FILE`) ?? '';
+    const env = { [`${variable}_FILE`]: path };
     const read = (): string => bareText(environmentText(env, variable, true) ?? '');
     const report = (event: string): void => warn?.(`${variable}_FILE: ${event}`, {});
     try {
-      return read() === url ? new LoginFile(read, split, split(url), report) : undefined;
+      // Reading a named pipe again would block the process.
+      return statSync(bareText(path)).isFile() && read() === url ? new LoginFile(read, split, split(url), report) : undefined;
     } catch {
       return undefined;
     }
