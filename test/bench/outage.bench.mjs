@@ -82,6 +82,7 @@ already finished. Only orchd is measured.`,
   },
 };
 
+const RANGES = `A range shows the lowest and the highest result of ${repeats} runs. A single number means that all runs agreed.`;
 const METHOD = `Each row has its own server and its own worker processes, and all rows run at the same time. Every library has its default settings,
 except for the concurrency and what a row lists. BullMQ and pg-boss have the \`error\` listeners that their documentation requires, and
 graphile-worker installs its own. No process handles \`unhandledRejection\`. In the rows with \`ctx.signal\` and in workflows, the handler
@@ -96,7 +97,7 @@ record each start and finish in a ledger file outside the storage, and the jobs 
 - **Not recorded as done** counts the jobs that the storage still lists as waiting, running or failed.
 - **Workers exited** counts the worker processes that exited on their own.
 
-A range shows the lowest and the highest result of ${repeats} runs. A single number means that all runs agreed.`;
+${repeats === 1 ? 'Each figure comes from one run.' : RANGES}`;
 
 const work = workFolder();
 const report = new Report('outage', 'Outages and killed workers', work, { needsIdleMachine: false });

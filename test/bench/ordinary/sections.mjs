@@ -4,12 +4,17 @@ import { compareTurns } from '../lib/statistics.mjs';
 import { STORAGES } from './contenders.mjs';
 import { LOADS } from './loads.mjs';
 
-const methodOf = (turns) => `Each library has its own process and its own empty storage. After a warm-up of a fixed number of calls, the \
+const warmUpOf = (load) => shown(LOADS[load].warmUpCalls, 0);
+
+const methodOf = (turns) => `Each library has its own process and its own empty storage. After a warm-up, the \
 libraries take ${turns} turns of ${LOADS.enqueue.sliceMs} ms, or of ${LOADS.heavy.sliceMs} ms with 32 callers. Every turn gives one ratio. A row \
 shows the turn with the median ratio, so its ratio is the quotient of its two rates, which are calls or jobs per second. The last column is the \
 range of the middle half of the ratios. If that range includes 1, the ratio is in parentheses, because the difference may be noise. \
 The machine's speed drifts, so do not compare the rates of different rows.
 
+- The warm-up has at least ${warmUpOf('enqueue')} calls or jobs. It has ${warmUpOf('result')} with an awaited result, ${warmUpOf('steps')} with \
+durable steps and ${warmUpOf('count')} with counts. A new process is slower: on Redis, an awaited result rises from about 0.7 to 0.9 of \
+BullMQ's rate over the first few thousand calls.
 - A payload has 230 bytes, and the handlers are empty. Every library has its default settings, except that batched graphile-worker claims 128 \
 jobs ahead and completes them in batches.
 - A rival's enqueue is as durable as orchd's. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
