@@ -75,3 +75,18 @@ it('waits for a job that is removed when it is done, and keeps only --keep-dead 
   const counts = async () => (await service.call('GET', '/queues/default/counts?states=ready,active,dead')).body;
   await eventually('two dead jobs', async () => JSON.stringify(await counts()) === '{"ready":0,"active":0,"dead":2}');
 });
+
+it('enqueues each row of a report once if the user follows the advice at a subtotal', async () => {
+  const service = await orchd.start({ flags: ['--remote-types', 'sale'] });
+  const file = join(directory, 'report.csv');
+  const lines = ['Sales,', '', 'shop,sales', 'A,7', 'B,8', 'Subtotal,15', 'C,1', 'D,2'];
+  const enqueue = (content: string[], ...flags: string[]) => {
+    writeFileSync(file, content.join('\n'));
+    return commandLine(service)('enqueue', 'sale', '--file', file, ...flags);
+  };
+  const { stderr } = await enqueue(lines);
+  expect(stderr).toMatch(/Do not remove any of those lines.*--from-line 6\n.*line 6: .*Remove it, and any later lines/);
+
+  expect(await enqueue(lines.toSpliced(5, 1), '--from-line', '6')).toMatchObject({ code: 0, stdout: 'Enqueued 2 jobs.\n' });
+  expect((await service.call<JobPageDto>('GET', '/jobs')).body.jobs).toHaveLength(4);
+});

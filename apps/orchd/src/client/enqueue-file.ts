@@ -69,7 +69,9 @@ export async function enqueueFile(
     bar.clear();
     if (totals.next_line === fromLine) throw error;
     summarize();
-    report(`all rows before line ${totals.next_line} are enqueued. To continue, repeat the command with --from-line ${totals.next_line}`);
+    // Removing an earlier line, such as a title, would move other rows into the part that is skipped.
+    const advice = `Do not remove any of those lines. To continue, repeat the command with --from-line ${totals.next_line}`;
+    report(`all rows before line ${totals.next_line} are enqueued. ${advice}`);
     throw error;
   }
   bar.clear();

@@ -78,9 +78,9 @@ function rejectTitle(header: CsvRecord, below: readonly CsvRecord[]): void {
   const table = tableBelowTitle(header, below);
   if (!table) return;
   const advice = [
-    `If line ${table.line} is the header, pass --header-line ${table.line}`,
+    `If line ${table.line} is the header, pass --header-line ${table.line}, which skips everything above it`,
     header.cells.filter(hasValue).length === 1
-      ? ONE_COLUMN_ADVICE
+      ? `${ONE_COLUMN_ADVICE}, and also the line of the header if there is a title`
       : 'Otherwise, name every column, and quote the values that contain the delimiter',
   ];
   throw new LineError(header.line, `looks like a title, because line ${table.line} has more columns. ${advice.join('. ')}`);

@@ -47,6 +47,6 @@ export function rejectFooter({ header, kinds }: TitledTable, record: CsvRecord):
       : MENTIONS_TOTAL.test(labels[0]!) && (labels.length === 1 || values.slice(0, kinds.length).includes('')));
   const isHeader = !values.some(looksLikeData) && kinds.every((kind, i) => !kind || values[i] !== '');
   if (!isTotal && !isHeader && !(record.followsEmptyRow && fits.includes(false))) return;
-  const advice = `Remove the lines that are not rows of the table. If this line is an ordinary row, pass --header-line ${header.line}`;
+  const advice = `Remove it, and any later lines that are not rows of the table. If this line is an ordinary row, pass --header-line ${header.line}`;
   throw new LineError(record.line, `looks like ${isTotal ? 'a row of totals' : 'a second table or a note'}. ${advice}`);
 }
