@@ -120,7 +120,7 @@ export const lifecycle: KitChapter = {
       async run({ adapter }) {
         const { kind, durability, shared, persistent } = adapter.capabilities;
         assert.ok(kind.length > 0);
-        assert.ok(DURABILITIES.includes(durability), `${durability} is a durability`);
+        assert.ok(DURABILITIES.includes(durability), `durability must be one of ${DURABILITIES.join(', ')}, not ${durability}`);
         assert.equal(typeof shared, 'boolean');
         assert.equal(typeof persistent, 'boolean');
         assert.ok(persistent || durability === 'memory', 'a storage that is not persistent has the durability memory');
