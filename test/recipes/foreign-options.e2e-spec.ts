@@ -10,7 +10,12 @@ const mail = defineJob('mail');
 let queue: Queue;
 
 beforeAll(async () => {
-  queue = await open({ handlers: [mail.handler((_, ctx) => Reflect.apply(ctx.sleep, ctx, [1000]) as unknown)] });
+  const handlers = [
+    mail.handler((_, ctx) => Reflect.apply(ctx.sleep, ctx, [1000]) as unknown),
+    defineJob('step').handler((_, ctx) => Reflect.apply(ctx.step, ctx, [() => 1]) as unknown),
+    defineJob('children').handler((_, ctx) => Reflect.apply(ctx.children, ctx, [[{ type: 'mail' }]]) as unknown),
+  ];
+  queue = await open({ handlers });
 });
 afterAll(() => queue.close());
 
@@ -19,11 +24,19 @@ const PLACES = {
   definition: async (options: object) => defineJob('mail', options),
   handler: (options: object) => open({ handlers: { mail: { handle: () => null, ...options } } }),
   defaults: (defaults: object) => open({ queues: { mail: { defaults } } }),
+  schedule: (options: object): Promise<Queue> => PLACES.handler({ schedules: { daily: { cron: '0 3 * * *', ...options } } }),
   createQueue: open,
 };
 
 it.each<[string, keyof typeof PLACES]>([
   ['delay', 'request'],
+  ['startAfter', 'request'],
+  ['expireInSeconds', 'request'],
+  ['removeOnComplete', 'request'],
+  ['removeOnFail', 'request'],
+  ['retryDelay', 'definition'],
+  ['limiter', 'handler'],
+  ['attempts', 'schedule'],
   ['jobId', 'request'],
   ['singletonKey', 'request'],
   ['attempts', 'definition'],
@@ -50,6 +63,10 @@ it("gives the same advice for the second argument of enqueue, but not for a back
 
 it('reports that a sleep has no name', async () => {
   await expect(queue.enqueueAndWait({ type: 'mail', maxAttempts: 1 })).rejects.toThrow("name: is missing. Write ctx.sleep('name', 1000)");
+});
+
+it.each(['step', 'children'])('reports that ctx.%s has no name', async (type) => {
+  await expect(queue.enqueueAndWait({ type, maxAttempts: 1 })).rejects.toThrow('name: is missing');
 });
 
 it('reports that a single handler needs an array', async () => {

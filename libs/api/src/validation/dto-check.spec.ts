@@ -47,6 +47,15 @@ describe('a request class', () => {
     });
   });
 
+  it("reports the counterpart of another queue's option, if the request has that field", () => {
+    expect(problemsOf(JobRequestDto, { type: 't', delay: 1, attempts: 1, concurrency: 1, backoff: { delay: 1 } })).toEqual({
+      delay: "is not a field of this request. orchd's counterpart is delay_ms",
+      attempts: "is not a field of this request. orchd's counterpart is max_attempts",
+      concurrency: 'is not a field of this request',
+      'backoff.delay': 'is not a field of this request',
+    });
+  });
+
   it('cannot use a decorator that the OpenAPI document would omit', () => {
     class Mail {
       @IsEmail() to?: string;

@@ -1,3 +1,4 @@
+import { counterpartOf } from '@orchd/storage/internal';
 import { getMetadataStorage, isInt, max, maxLength, min, ValidateBy, type ValidatorConstraintInterface } from 'class-validator';
 import type { HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';
@@ -69,7 +70,7 @@ export function dtoCheck(dto: DtoClass): Check {
     for (const name of Object.keys(value)) {
       const field = fields.get(name);
       const location = fieldPath(path, name);
-      if (field === undefined) problems.set(location, UNKNOWN_FIELD);
+      if (field === undefined) problems.set(location, UNKNOWN_FIELD + counterpartOf(name, fields));
       else if (field.validators.every((isValid) => isValid(value[name], value))) field.checkContents?.(value[name], problems, location);
       else problems.set(location, `must be ${expectation(field.schema)}`);
     }

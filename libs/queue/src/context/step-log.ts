@@ -72,6 +72,7 @@ export class StepLog {
     const outer = runningStep();
     this.called.add(name);
     return this.scheduler.track(async () => {
+      if (typeof name === 'function' || Array.isArray(name)) throw invalidArgument('name', 'is missing. Pass it as the first argument');
       if (typeof name !== 'string' || name === '' || name.length > MAX_NAME_LENGTH) {
         throw invalidArgument('name', `must be a string of 1..${MAX_NAME_LENGTH} characters`);
       }

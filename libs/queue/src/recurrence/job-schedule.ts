@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
-import { rephrased } from '@orchd/storage/internal';
+import { counterpartOf, rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
 import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
@@ -85,7 +85,7 @@ export class Recurrence {
     if (!ID_PATTERN.test(this.idAt(0))) throw invalid('has a name that is too long for the IDs of its jobs');
     if (typeof schedule !== 'object' || schedule === null) throw invalid('must be an object');
     const unknown = Object.keys(schedule).find((field) => !FIELDS.includes(field));
-    if (unknown !== undefined) throw invalid('is not a field of a schedule in code', unknown);
+    if (unknown !== undefined) throw invalid(`is not a field of a schedule in code${counterpartOf(unknown)}`, unknown);
     this.#next = readTiming(schedule, invalid);
     this.job = { type, payload: schedule.payload ?? null, ...jobOptionsOf(schedule) };
     this.skipsOverlap = schedule.overlap === 'skip';
