@@ -41,6 +41,21 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('does not report a start in a paused queue, and keeps the toast off the bulk actions on a phone', async () => {
+    const service = await orchd.start();
+    await service.post('/queues/default/pause');
+    await service.post('/jobs/batch', { jobs: ['a', 'b', 'c'].map((id) => ({ id, work_ms: 0, delay_ms: 3_600_000 })) });
+    const { page } = await open(`${service.url}/dashboard#/jobs?state=delayed&job=a`, { viewport: { width: 375, height: 800 } });
+    // The toast must not time out on a slow machine.
+    await page.evaluate('window.setTimeout = () => 0');
+    await page.click('article button:has-text("Run now")');
+    await page.locator('#say >> text=The job is ready to run now').waitFor();
+    await page.goto(`${service.url}/dashboard#/jobs?state=delayed`);
+    await page.check('thead input');
+    const [toast, bar] = await Promise.all(['#say', '.picked'].map((selector) => page.locator(selector).boundingBox()));
+    expect(toast!.y + toast!.height).toBeLessThan(bar!.y);
+  });
+
   it('searches payloads on request, and acts only on the ticked matches', async () => {
     const service = await orchd.start({ flags: ['--remote-types', 'mail'] });
     const jobs = Array.from({ length: 120 }, (_, i) => ({ type: 'mail', payload: { shop: i % 2 ? 'Oslo' : 'Lima' } }));

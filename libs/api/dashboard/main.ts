@@ -255,7 +255,7 @@ function rail(): TemplateResult {
       (name) =>
         html`<a href=${linkTo({ view: name })} aria-current=${name === current ? 'page' : nothing}>
           ${icon(name)}${name[0]!.toUpperCase() + name.slice(1)}
-          ${name === 'overview' && count > 0 ? html`<b>${count}<span class="sr"> problems</span></b>` : nothing}
+          ${name === 'overview' && count > 0 ? html`<b>${count}<span class="sr"> ${count === 1 ? 'problem' : 'problems'}</span></b>` : nothing}
         </a>`,
     )}`;
 }

@@ -158,6 +158,7 @@ export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   const changed = await actOn(verb, job.id, query);
   if (verb === 'cancel' && isCleaningUp(changed)) toast(noticeText(changed)!);
   else if (changed.waits_for !== undefined && verb !== 'delete') toast(STILL_WAITING[changed.waits_for]);
+  else if (verb === 'run') toast('The job is ready to run now');
   else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
   if (verb === 'retry') await offerToRetryParents([job.id]);
 }

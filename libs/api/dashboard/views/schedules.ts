@@ -84,7 +84,7 @@ function rows(schedule: Schedule, { now, queues }: PageData, perform: Perform): 
 /** The latest run is spelled out, and earlier ones follow as icons. */
 function recentRuns({ type, recent_runs: runs }: Schedule, now: number): Content {
   const [latest, ...earlier] = runs ?? [];
-  if (latest === undefined) return html`<small>${runs ? 'No runs yet' : '–'}</small>`;
+  if (latest === undefined) return html`<small>${runs ? 'No scheduled runs yet' : '–'}</small>`;
   const show = (run: ScheduleRunDto, isLatest: boolean): TemplateResult => {
     const { at, state, job_id: job } = run;
     const hasJob = state !== 'skipped' && state !== 'deleted';

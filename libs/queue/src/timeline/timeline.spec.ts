@@ -39,6 +39,14 @@ describe('the timeline of a job', () => {
     expect(await f.queue.timeline('nobody')).toBeNull();
   });
 
+  it('does not date the wait in the future after "run now"', async () => {
+    await start(() => Promise.reject(new SnoozeJob(3_600_000)));
+    await reached('delayed', 1);
+    await f.queue.pause('default');
+    await f.queue.runNow('job');
+    expect((await rows()).at(-1)).toBe('queued worker waiting ?..?');
+  });
+
   it('lists steps, a caught failure and a sleep in order, with one write for each', async () => {
     const save = jest.spyOn(f.storage, 'save');
     await start(async (ctx) => {

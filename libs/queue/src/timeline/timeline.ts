@@ -76,7 +76,8 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   ];
   // The sort is stable, so entries of the same millisecond keep the order above.
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
-  const position = ({ startedAt, finishedAt }: TimelineEntry): number => startedAt ?? finishedAt ?? untimed;
+  const position = ({ kind, startedAt, finishedAt }: TimelineEntry): number =>
+    startedAt ?? finishedAt ?? (kind === 'queued' ? job.runAt : untimed);
   const hasRepairs = job.state === 'dead' && !job.emptied && steps.some(({ locked }) => locked);
   return {
     entries: [...entries.sort((a, b) => position(a) - position(b)), ...cleanUpEntries(job)],
@@ -259,7 +260,9 @@ async function currentWait(storage: StorageAdapter, { job, stops }: History, ste
     ...stops.map(({ at }) => at),
     ...steps.map((step) => (step.kind === 'step' ? step.finishedAt : step.startedAt) ?? 0),
   );
-  const queued = { kind: 'queued', status: 'waiting', startedAt: Math.max(lastAt, runAt), finishedAt: null } as const;
+  // "Run now" keeps a future `runAt`, and its own time is not recorded.
+  const isEarly = (state === 'ready' || waitsFor === 'group') && runAt > lastAt && runAt > (await storage.wallTime()) + MIN_GAP_MS;
+  const queued = { kind: 'queued', status: 'waiting', startedAt: isEarly ? null : Math.max(lastAt, runAt), finishedAt: null } as const;
   if (state === 'ready') return [{ ...queued, reason: 'worker' }];
   if (state !== 'delayed') return [];
   if (waitsFor === 'group') {
