@@ -3,6 +3,9 @@
 //
 // After a tarball install, `npm ls` resolves their `file:` paths relative to the tarball, and would report the links as invalid.
 // `acceptDependencies` in package.json prevents that.
+//
+// When npm replaces orchd, it keeps the links that still look valid, and then crashes because their targets are gone. The paths and
+// `acceptDependencies` therefore contain the version, so that npm replaces the links too.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '../run.mjs';
@@ -14,7 +17,7 @@ export function writeNames() {
     const paths = Object.keys(exports).filter((path) => path === `./${name}` || path.startsWith(`./${name}/`));
     const files = paths.map((path) => [path.replace(`./${name}`, '.'), `${path.slice(name.length + 3) || 'index'}`]);
     const write = (file, text) => {
-      const target = join(root, 'dist/names', name, file);
+      const target = join(root, 'dist/names', version, name, file);
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, text);
     };
