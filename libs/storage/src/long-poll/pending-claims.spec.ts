@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import { OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
 import { ManualClock } from '../testing/index.js';
 import { BEFORE_NEXT_POLL, PendingClaims, type ClaimReply, type PendingClaimsOptions } from './pending-claims.js';
@@ -130,6 +131,18 @@ describe('PendingClaims', () => {
     await turn();
     claims.wake('default');
     expect(await claiming).toEqual([JOB]);
+  });
+
+  it('does not repeat a poll during which only another queue was notified', async () => {
+    const ask = jest.fn(async () => {
+      if (ask.mock.calls.length < 5) claims.wake('other');
+      return NOTHING;
+    });
+    const claims: PendingClaims = pending([], { ask, announce: null });
+    void claims.claim(REQUEST);
+    await turn();
+    expect(ask).toHaveBeenCalledTimes(1);
+    claims.close();
   });
 
   it('polls again at once if a job arrived while it was renewing its announcement that it waits', async () => {

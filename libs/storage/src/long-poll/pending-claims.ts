@@ -71,8 +71,8 @@ export class PendingClaims {
   readonly #waiters = new Set<Waiter>();
   /** For each queue, the time until which other processes notify this one. */
   readonly #announced = new Map<string, number>();
-  /** Counts notifications, so that one that arrives while an empty reply is in flight is not lost. */
-  #notifications = 0;
+  /** Counts the notifications of each queue that has been polled, so that one that arrives while an empty reply is in flight is not lost. */
+  readonly #notifications = new Map<string, { count: number }>();
   readonly #handovers = new Map<string, Handover>();
   #cancelSweep: (() => void) | null = null;
   #open = false;
@@ -96,13 +96,14 @@ export class PendingClaims {
   }
 
   wake(queue: string): void {
-    this.#notifications++;
+    const notifications = this.#notifications.get(queue);
+    if (notifications) notifications.count++;
     this.#handovers.delete(queue);
     for (const waiter of [...this.#waiters]) if (waiter.queue === queue) waiter.wake();
   }
 
   wakeAll(): void {
-    this.#notifications++;
+    for (const notifications of this.#notifications.values()) notifications.count++;
     this.#handovers.clear();
     for (const waiter of [...this.#waiters]) waiter.wake();
   }
@@ -124,12 +125,14 @@ export class PendingClaims {
   async #pollUntil(request: PacedRequest, deadlineMs: number, hasWaited: boolean): Promise<JobRecord[]> {
     const { queue, signal } = request;
     const { clock, sweep } = this.options;
+    const notifications = this.#notifications.get(queue) ?? { count: 0 };
+    this.#notifications.set(queue, notifications);
     const handover = this.#handoverFor(request);
     if (handover !== undefined && !(await this.#waitToPoll(request, handover.pollAtMs, deadlineMs))) return [];
     for (let isRepeat = handover !== undefined; !signal?.aborted && this.#open; isRepeat = true) {
       if (isRepeat && request[BEFORE_NEXT_POLL] && !((await request[BEFORE_NEXT_POLL]()) && !signal?.aborted && this.#open)) break;
       const isWaiting = hasWaited || isRepeat;
-      const notifications = this.#notifications;
+      const { count } = notifications;
       const isAnnounced = (this.#announced.get(queue) ?? 0) > clock.monoMs();
       const reply = await this.#poll(request).catch((error: unknown): ClaimReply => {
         // A claim that is already waiting keeps waiting during an outage.
@@ -140,8 +143,8 @@ export class PendingClaims {
       if (reply.jobs.length > 0) return [...reply.jobs];
       if (clock.monoMs() >= deadlineMs || signal?.aborted) break;
       // Other processes sent no notifications before the announcement, so poll once more.
-      if (notifications === this.#notifications && (await this.#announce(queue, isAnnounced))) continue;
-      if (notifications !== this.#notifications) continue;
+      if (count === notifications.count && (await this.#announce(queue, isAnnounced))) continue;
+      if (count !== notifications.count) continue;
       const pollAtMs = clock.monoMs() + Math.min(reply.lookAgainInMs ?? Infinity, sweep ? Infinity : this.#intervalMs);
       // After a failed poll, the next claim must poll too, so that it reports the outage.
       if (reply === RETRY) await this.#wait(queue, Math.min(pollAtMs, deadlineMs) - clock.monoMs(), signal);
