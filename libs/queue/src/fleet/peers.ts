@@ -4,13 +4,14 @@ import { PeriodicService } from '../time/periodic-service.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { readProcesses, type FleetProcess } from './process.js';
 import { ORDERS_CHANNEL, PEER_JOINED } from './records.js';
+import type { Peers } from '../worker-pool/claim/turns.js';
 
 /** The interval doubles after each count. It grows with a large fleet, so that the bytes that a process reads per second do not. */
 const INTERVAL = { firstMs: 1000, maxMs: 30_000, perProcessMs: 2000 };
 
 export interface PeerPool {
   types(): readonly string[];
-  setPeers(queue: string, peers: number): void;
+  setPeers(queue: string, peers: Peers): void;
 }
 
 /** Counts the peers of each queue: the other live processes with workers for it and with all job types of this process (ADR 0074). */
@@ -50,7 +51,8 @@ export class PeerCount extends PeriodicService {
     this.#hasLoneQueue = false;
     for (const queue of queues.keys()) {
       const peers = able.filter((other) => (other.queues[queue]?.workers ?? 0) > 0);
-      this.pool.setPeers(queue, peers.length);
+      const equal = peers.filter((peer) => peer.types?.length === types.length);
+      this.pool.setPeers(queue, { all: peers.length, equal: equal.length });
       this.#hasLoneQueue ||= peers.length === 0;
       isFirstPeer ||= peers.filter((peer) => peer.startedAt <= startedAt).length === 1;
     }

@@ -32,6 +32,8 @@ export const POLICY = {
     unnotifiedPauseMs: 60,
     /** For this long after its job has finished, a worker takes the next one without any delay. */
     replaceMs: 100,
+    /** Such a worker repeats an empty poll this many times, divided by the number of peers and rounded up. */
+    sharedRepeats: 32,
     /** The longest rest after a poll that has found nothing. The actual rest is random from 0, so that some process always polls soon. */
     lostRace: { perPeerMs: 10, maxMs: 500 },
     /** A claim that has been open for this long is probably waiting, and has no jobs on their way. */

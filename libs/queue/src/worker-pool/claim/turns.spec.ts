@@ -35,7 +35,7 @@ async function advance(ms: number): Promise<void> {
 }
 
 function addPeer(status: Partial<ProcessStatus> = {}, missingAfterMs = 3_600_000): Promise<void> {
-  const peer = { id: `peer-${peers++}`, startedAt: 0, queues: { default: { workers: 16 } }, types: ['job', 'more'], ...status };
+  const peer = { id: `peer-${peers++}`, startedAt: 0, queues: { default: { workers: 16 } }, types: ['job'], ...status };
   return writeHeartbeat(f.storage, peer as ProcessStatus, { missingAfterMs, ttlMs: 3_600_000 });
 }
 
@@ -186,6 +186,26 @@ describe('a pool with peers', () => {
     expect([await delayOfPoll(), await delayOfPoll()]).toEqual([0, ms]);
     await advance(ms);
     expect(await delayOfPoll()).toBe(0);
+  });
+
+  it('takes turns with peers that have more types, but rests only for the others', async () => {
+    const types = (i: number) => (i < 4 ? ['job'] : ['job', 'more']);
+    await start({ random: () => 0.5 }, () => Promise.all(Array.from({ length: 80 }, (_, i) => addPeer({ types: types(i) }))));
+    expect([await delayOfPoll(), await delayOfPoll()]).toEqual([0, 20]);
+  });
+
+  it.each([
+    [1, ['job'], 32],
+    [7, ['job'], 5],
+    [80, ['job'], 1],
+    [80, ['job', 'more'], 100],
+  ])('next to %i peers with the types %j, lets a replacement follow %i of 100 notifications', async (count, types, polls) => {
+    await start({}, () => Promise.all(Array.from({ length: count }, () => addPeer({ types }))));
+    expect(await burst(1)).toBe(1);
+    f.entries[0]!.resolve();
+    await turns(10);
+    const replacement = claims.findLast(({ waitMs }) => waitMs === 100)!;
+    expect(Array.from({ length: 100 }, () => replacement[BEFORE_NEXT_POLL]!()).filter(Boolean)).toHaveLength(polls);
   });
 
   it('continues its steps after claims have failed', async () => {

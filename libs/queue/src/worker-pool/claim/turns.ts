@@ -13,6 +13,13 @@ export function clockForTurns(clock: Clock): Clock | null {
   return ALWAYS_TAKES_TURNS in clock ? clock : null;
 }
 
+/** How many other processes can run all the jobs that this one would claim from a queue. */
+export interface Peers {
+  readonly all: number;
+  /** Those that have no other types. A poll also finds nothing after a job of another type, so only these can have won a race. */
+  readonly equal: number;
+}
+
 /** A claim of a queue that takes turns. */
 export interface Turn {
   /** A growing claim asks for additional jobs. Any other replaces finished jobs or works off a backlog. */
@@ -28,7 +35,7 @@ export interface Turn {
  * additional jobs are taken in steps, between which the peers have their turn.
  */
 export class Turns {
-  peers = 0;
+  peers: Peers = { all: 0, equal: 0 };
   readonly #clock: Clock;
   #isExempt = false;
   #hasSeenExemptJob = false;
@@ -51,7 +58,7 @@ export class Turns {
   }
 
   get apply(): boolean {
-    return this.peers > 0 && (!(this.#isExempt || this.#hasSeenExemptJob) || ALWAYS_TAKES_TURNS in this.#clock);
+    return this.peers.all > 0 && (!(this.#isExempt || this.#hasSeenExemptJob) || ALWAYS_TAKES_TURNS in this.#clock);
   }
 
   /** Whether there are enough jobs for everybody, so that claims cover all free workers. */
@@ -88,14 +95,17 @@ export class Turns {
 
   /** Returns the claim to send for up to `free` jobs, or null if it is the turn of the peers. The caller reports back with `answered`. */
   next(free: number): Turn | null {
-    const { replaceMs } = POLICY.turns;
+    const { replaceMs, sharedRepeats } = POLICY.turns;
     const nowMs = this.#clock.monoMs();
     while ((this.#finishedAtMs[0] ?? nowMs) <= nowMs - replaceMs) this.#finishedAtMs.shift();
     const limit = this.hasBacklog ? free : Math.min(free, this.#finishedAtMs.length - this.#replacing);
     if (limit <= 0) return this.#isGrowing || this.#endPause ? null : this.#grow(free);
     this.#replacing += limit;
+    let repeats = 0;
     const beforeNextPoll = (): boolean => {
       this.#taken = 0;
+      // The waiting claim, which rests between its polls, takes over from a replacement that keeps losing races.
+      if (repeats++ * this.peers.equal >= sharedRepeats) return false;
       // A timer can fire early, and a last poll at the deadline would be wasted.
       return this.#clock.monoMs() < nowMs + 0.95 * replaceMs;
     };
@@ -127,7 +137,7 @@ export class Turns {
       this.#taken = 0;
       // With the root, the first few running jobs already outweigh a shorter distance to the server.
       const busyMs = pauseMs * Math.sqrt(1 - this.lane.idle() / this.#workers);
-      const restMs = this.settings.random() * Math.min(lostRace.perPeerMs * this.peers, lostRace.maxMs);
+      const restMs = this.settings.random() * Math.min(lostRace.perPeerMs * this.peers.equal, lostRace.maxMs);
       const ms = Math.max(busyMs, polledAtMs + restMs - this.#clock.monoMs());
       if (ms > 0 && this.apply) await new Promise<void>((resolve) => this.#pause(ms, resolve));
       polledAtMs = this.#clock.monoMs();

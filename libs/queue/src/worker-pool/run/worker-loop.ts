@@ -18,7 +18,7 @@ import { ClaimPacer, type Capacity, type ClaimPlan } from '../claim/claim-pacer.
 import { CrashSuspects, isCrashSuspect } from '../claim/crash-suspects.js';
 import { GroupPacer } from '../claim/group-pacer.js';
 import { PrefetchBuffer } from '../claim/prefetch-buffer.js';
-import { Turns } from '../claim/turns.js';
+import { Turns, type Peers } from '../claim/turns.js';
 import type { DeliveryEvents } from '../delivery-events.js';
 import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
@@ -316,8 +316,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     if (this.#types && !this.#isStopped) lane.pacer.start(this.#types);
   }
 
-  /** Sets how many other processes can run all the jobs that this one would claim from a served queue. */
-  setPeers(queue: string, peers: number): void {
+  setPeers(queue: string, peers: Peers): void {
     const { turns, pacer } = this.#lanes.get(queue)!;
     const applied = turns.apply;
     turns.peers = peers;
