@@ -29,6 +29,13 @@ describePostgres('calls that write their own protocol messages', () => {
     }
   });
 
+  it('gets the strings of an array back unchanged, except for lone surrogates, which UTF-8 cannot encode', async () => {
+    const large = JSON.stringify(Array.from({ length: 5000 }, (_, id) => ({ id, text: 'a "b" \\ \n é 😀' })));
+    const strings = ['', 'NULL', '"\\', '\\n', '\u2028\x7f😀', '\b\t\n\x10\x1f"\\', '"\ud800', '\udc00\\', large, `${large}\n`];
+    const [rows] = await runTogether(client, [], 'SELECT unnest($1::text[]) AS item', [strings]);
+    expect(rows).toEqual(strings.map((string) => ({ item: string.toWellFormed() })));
+  });
+
   it('rejects if the commit fails after the rows were sent, and leaves the connection usable', async () => {
     await client.query('CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)');
     const insert = { name: 'insert', text: 'INSERT INTO once VALUES ($1) RETURNING n' };

@@ -1,5 +1,6 @@
 import type pg from 'pg';
 import { parserOf } from './client.js';
+import { parameterText } from './parameter-text.js';
 
 /** The columns of a prepared statement. The server fails the statement rather than change them. */
 export interface RowShape {
@@ -115,14 +116,4 @@ class Call implements pg.Submittable {
   handleReadyForQuery(): void {
     this.callback(null, this.#results);
   }
-}
-
-/** Statements take strings, numbers, booleans, null and arrays of them. */
-function parameterText(value: unknown): string | null {
-  if (Array.isArray(value)) return `{${value.map(elementText).join()}}`;
-  return (value as string | number | boolean | null | undefined)?.toString() ?? null;
-}
-
-function elementText(value: unknown): string {
-  return typeof value === 'string' ? `"${value.replace(/["\\]/g, '\\$&')}"` : (parameterText(value) ?? 'NULL');
 }
