@@ -24,8 +24,8 @@ export const STORAGES = {
     title: 'PostgreSQL',
     server: 'postgres',
     rivals: [
-      rival('BullMQ', 'postgres', [...SMALL, 'heavy']),
-      rival('graphile-worker', 'postgres', ['enqueue', 'one-worker', 'four-workers', 'prefetch', 'heavy']),
+      rival('BullMQ', 'postgres', [...SMALL, 'heavy', 'large-payload']),
+      rival('graphile-worker', 'postgres', ['enqueue', 'one-worker', 'four-workers', 'prefetch', 'heavy', 'large-payload']),
       rival('graphile-worker, batched', 'postgres', ['prefetch', 'heavy', 'transactions']),
       rival('DBOS', 'postgres', ['steps']),
     ],

@@ -36,6 +36,7 @@ export const LIBRARIES = {
     };
     return {
       enqueue: (transaction) => (transaction ? queue.enqueue(request(), { transaction }) : queue.enqueue(request())),
+      enqueuePayload: (payload) => queue.enqueue({ type: 'job', payload }),
       enqueueMany: (count) => queue.enqueueMany(Array.from({ length: count }, request)),
       count: async () => (await queue.counts('default')).ready,
       call: async () => queue.result((await queue.enqueue(request())).id),
@@ -55,6 +56,7 @@ export const LIBRARIES = {
     let events;
     return {
       enqueue: () => queue.add('job', PAYLOAD),
+      enqueuePayload: (payload) => queue.add('job', payload),
       enqueueMany: (count) => queue.addBulk(Array(count).fill({ name: 'job', data: PAYLOAD })),
       count: async () => (await queue.getJobCounts()).waiting,
       async call() {
@@ -99,6 +101,7 @@ async function graphile({ postgresUrl: connectionString }, options, { migrate = 
   return {
     enqueue: (transaction) =>
       transaction?.query("SELECT graphile_worker.add_job('job', $1::json)", [JSON.stringify(PAYLOAD)]) ?? utils.addJob('job', PAYLOAD),
+    enqueuePayload: (payload) => utils.addJob('job', payload),
     enqueueMany: (count) => utils.addJobs(Array(count).fill({ identifier: 'job', payload: PAYLOAD })),
     async work(concurrency, job) {
       const runner = await run({ connectionString, concurrency, logger, noPreparedStatements, taskList: { job }, ...options });

@@ -11,6 +11,8 @@ const COUNTED = { waiting: 30_000, finished: 1000 };
 const BACKLOG = { refill: 20_000, low: 8000 };
 const CALLERS = 32;
 const WORKERS = 16;
+/** On PostgreSQL, concurrent enqueues share a statement, whose array parameters must be escaped. A single job needs no array. */
+const LARGE_PAYLOAD_CALLERS = 8;
 const STEPS = ['a', 'b', 'c', 'd', 'e'];
 /** How long a library gets to finish its own work before the next slice starts. */
 const REST_MS = { afterSlice: 10, afterRefill: 200 };
@@ -37,6 +39,7 @@ export const LOADS = {
   heavy: { ...LARGE, title: `${CALLERS} callers and ${WORKERS} workers`, start: (queue) => enqueueAndRun(queue, () => queue.enqueue()) },
   transactions: { ...LARGE, title: 'enqueue in transactions', start: enqueueInTransactions },
   steps: { ...LARGE, title: 'five durable steps', start: runWorkflows, warmUpCalls: 500 },
+  'large-payload': { ...SMALL, isSmall: false, title: 'enqueue 200 kB', start: enqueueLargePayloads, warmUpCalls: 100 },
   'encrypted-backlog': {
     ...ENCRYPTED,
     title: `a backlog with ${WORKERS} workers`,
@@ -82,6 +85,19 @@ function openJobs() {
 
 function enqueueAlone(queue) {
   return { slice: (ms) => repeat(ms, 1, () => queue.enqueue()) };
+}
+
+/** A slice reports the CPU time of the producer instead of the elapsed time, which also depends on the server. */
+function enqueueLargePayloads(queue) {
+  const payload = Array.from({ length: 1000 }, (_, i) => ({ id: 1000 + i, state: 'open', tags: ['a', 'b'], text: 'word '.repeat(29) }));
+  return {
+    async slice(ms) {
+      const before = process.cpuUsage();
+      const { calls } = await repeat(ms, LARGE_PAYLOAD_CALLERS, () => queue.enqueuePayload(payload));
+      const { user, system } = process.cpuUsage(before);
+      return { calls, ms: (user + system) / 1000 };
+    },
+  };
 }
 
 async function awaitResults(queue) {

@@ -55,7 +55,7 @@ export function summaryOf(result) {
 
 /** Each result is `{ storage, load, rates }`, where `rates` lists the turns of each contender. */
 export function sectionsOf(all, turns) {
-  const results = all.filter(({ load }) => load !== 'count' && load !== 'prefetch' && !LOADS[load].comparesEncryption);
+  const results = all.filter(({ load }) => !['count', 'prefetch', 'large-payload'].includes(load) && !LOADS[load].comparesEncryption);
   const prefetchRows = all
     .filter(({ load }) => load === 'prefetch')
     .flatMap(({ storage, rates }) =>
@@ -69,6 +69,9 @@ export function sectionsOf(all, turns) {
       STORAGES[storage].title,
       ...[compareTurns(rates.orchd, rates.uncounted), rivalsIn({ storage, rates })[0]].flatMap((turn) => cellsOf(turn).slice(2)),
     ]);
+  const largePayloadRows = all
+    .filter(({ load }) => load === 'large-payload')
+    .flatMap((result) => rivalsIn(result).map((rival) => [labelOf(result), rival.name, ...cellsOf(rival)]));
   const rivalRows = (select) =>
     results.flatMap((result) => select(rivalsIn(result)).map((rival) => [labelOf(result), rival.name, ...cellsOf(rival)]));
   const pairRows = (name, other, from = results) =>
@@ -102,6 +105,12 @@ export function sectionsOf(all, turns) {
         'One caller counts the queue after each enqueue. The queue starts with 30,000 waiting and 1,000 finished jobs. BullMQ does the same, and a second process of orchd only enqueues, in the same turns.',
       columns: ['', 'orchd / enqueueing alone', 'middle half', 'orchd / BullMQ', 'middle half'],
       rows: countRows,
+    },
+    {
+      title: 'Large payloads',
+      about: `Eight callers each enqueue a JSON array of 1,000 objects, which has 200 kB, after a warm-up of ${warmUpOf('large-payload')} calls. The rates are enqueues per second of the producer's CPU time, so 200 means 5 ms for each enqueue.`,
+      columns: columns('library', 'orchd', 'rival'),
+      rows: largePayloadRows,
     },
     {
       title: 'Mixed jobs',
