@@ -33,12 +33,14 @@ const REMINDER_MS = 3_600_000;
 
 /**
  * Enqueues the jobs of stored schedules when they are due. Every process does this, without a leader. Each tick reads the schedules that
- * are due within the poll interval, and then sleeps until the first of them or the end of the interval.
+ * are due by the next known run or within the poll interval, and then sleeps until the first of them or the end of that period.
  */
 export class StoredScheduler extends NotifiedService {
   protected readonly name = 'stored schedules';
   /** When to wake up, in epoch ms: at the next run, or at the end of the period that the last tick queried. */
   #nextAt = Infinity;
+  /** The times of future runs that ticks have read. They only shorten later reads, so an outdated or missing one delays no run. */
+  readonly #knownRuns = new Set<number>();
   /** Whether the last tick found a schedule that this process can run. */
   #isBusy = false;
   /** When polling last started to succeed. It is null before the first tick and after a failed one. */
@@ -48,6 +50,7 @@ export class StoredScheduler extends NotifiedService {
   /** Ambiguous timings that have been logged. Thousands of schedules may share one. */
   readonly #loggedAmbiguities = new Set<string>();
   readonly #host: SchedulerHost;
+  readonly #random: () => number;
 
   /** @param canRun whether this process enqueues the jobs of a schedule. It needs no handler for that, but a handler supplies their defaults. */
   constructor(
@@ -59,6 +62,7 @@ export class StoredScheduler extends NotifiedService {
   ) {
     super(settings, storage, SCHEDULE_CHANNEL);
     this.#host = { storage, queue, handlerOf };
+    this.#random = settings.random;
   }
 
   /** Call this when `canRun` may have become true for a schedule. */
@@ -74,22 +78,52 @@ export class StoredScheduler extends NotifiedService {
     const watchedSince = this.#watchedSince ?? this.clock.wallMs();
     this.#watchedSince = null;
     await this.listen(signal, (dueAt) => Number(dueAt) < this.#nextAt);
-    const dueBy = Math.ceil(this.clock.wallMs()) + (this.#isBusy || !this.isNotified ? BUSY_POLL_MS : IDLE_POLL_MS);
-    this.#nextAt = dueBy;
+    this.#nextAt = Math.ceil(this.clock.wallMs()) + (this.#isBusy || !this.isNotified ? BUSY_POLL_MS : IDLE_POLL_MS);
+    // Without this bound, each run would read all schedules of the poll interval again.
+    const dueBy = Math.min(this.#nextAt, this.#nextKnownRun());
     this.#isBusy = false;
     const failures: unknown[] = [];
     const run = (record: ScheduleRecord) => this.#runIfDue(record, watchedSince).catch((error: unknown) => failures.push(error));
     for await (const page of schedulePages(this.storage, { dueBy })) {
-      for (let i = 0; i < page.length && !signal.aborted; i += BATCH_SIZE) {
+      for (const [i, batch] of this.#batchesOf(page).entries()) {
+        if (signal.aborted) return;
         if (i > 0) await nextTurn();
-        await Promise.all(page.slice(i, i + BATCH_SIZE).map(run));
+        await Promise.all(batch.map(run));
       }
       if (signal.aborted) return;
     }
+    // This follows the read, so that a failed read is repeated after the poll interval and not for every known run.
+    this.#wakeAt(dueBy);
     // A schedule that always fails must not hide an error after which `untilEmpty` has to try again.
     if (failures.length > 0) throw failures.find(isTransient) ?? failures[0];
     this.#watchedSince = watchedSince;
     if (this.#nextAt <= this.clock.wallMs()) this.hasten();
+  }
+
+  /** Deletes the known runs that have come due. Returns the earliest remaining run, or Infinity if there is none. */
+  #nextKnownRun(): number {
+    const now = this.clock.wallMs();
+    let first = Infinity;
+    for (const at of this.#knownRuns) {
+      if (at <= now) this.#knownRuns.delete(at);
+      else first = Math.min(first, at);
+    }
+    return first;
+  }
+
+  /**
+   * If more than one batch is due on a shared storage, each process takes the batches in its own random order, and skips the schedules that
+   * another one has run. It still visits every batch, so no run waits for a process that has died.
+   */
+  #batchesOf(page: readonly ScheduleRecord[]): ScheduleRecord[][] {
+    const batches: ScheduleRecord[][] = [];
+    for (let i = 0; i < page.length; i += BATCH_SIZE) batches.push(page.slice(i, i + BATCH_SIZE));
+    const now = this.clock.wallMs();
+    const due = page.filter(({ dueAt }) => (dueAt ?? Infinity) <= now);
+    if (!this.storage.capabilities.shared || due.length <= BATCH_SIZE) return batches;
+    const shuffled: ScheduleRecord[][] = [];
+    while (batches.length > 0) shuffled.push(...batches.splice(Math.floor(this.#random() * batches.length), 1));
+    return shuffled;
   }
 
   async #runIfDue(record: ScheduleRecord, watchedSince: number): Promise<void> {
@@ -101,7 +135,10 @@ export class StoredScheduler extends NotifiedService {
     const { request } = decodeSchedule(record);
     if (!this.canRun(request)) return this.#warnIfOverdue(name, request, dueAt);
     this.#isBusy = true;
-    if (dueAt > this.clock.wallMs()) return this.#wakeAt(dueAt);
+    if (dueAt > this.clock.wallMs()) {
+      this.#knownRuns.add(dueAt);
+      return this.#wakeAt(dueAt);
+    }
     const readAt = this.clock.wallMs();
     // While it waited behind thousands of others, the schedule may have been run, paused or deleted.
     const [fresh] = await this.storage.schedules({ name, dueBy: dueAt });
