@@ -32,8 +32,8 @@ async function takeTurns(part, server, size, contenders, turns) {
   const variants = (turn) =>
     Object.fromEntries([...fleets].map(([name, fleet]) => [name, () => turn(fleet, quick).finally(() => sleep(REST_MS))]));
   try {
-    for (const contender of contenders) await fleets.get(contender.name).start(contender, server, size);
-    const warmAt = now() + WARM_UP_MS;
+    for (const contender of contenders) await fleets.get(contender.name).start(contender, server, size, part);
+    const warmAt = now() + (part.warmUpMs ?? WARM_UP_MS);
     while (now() < warmAt) await inTurn(1, variants(part.warmUp ?? part.turn));
     return await inTurn(turns, variants(part.turn));
   } finally {
@@ -52,7 +52,8 @@ async function measureOnce(part, server, size, contenders) {
 
 /** Yields one run for each size of the fleet. Its `sets` are the results of the repeats. */
 async function* measure(part, { title, rival, start }) {
-  const contenders = [current, ...(part.hasBaseline && released ? [released] : []), { name: rival, library: rival }];
+  const rivals = [rival].filter((name) => part.rivals?.includes(name) ?? true);
+  const contenders = [current, ...(part.hasBaseline && released ? [released] : []), ...rivals.map((name) => ({ name, library: name }))];
   const server = await start(freshFolder(work).folder);
   try {
     for (const size of part.sizes) {
@@ -62,14 +63,32 @@ async function* measure(part, { title, rival, start }) {
         // Reversing the order changes whose turn precedes each contender's.
         sets.push(await measureOnce(part, server, size, i % 2 === 0 ? contenders : contenders.toReversed()));
       }
-      yield { title, rival, size, sets };
+      yield { title, rivals, size, sets };
     }
   } finally {
     await server.stop();
   }
 }
 
-function comparisonOf(part, runs) {
+/** Returns a table with a row for each run and each library that `namesOf(run)` lists. */
+function tableOf({ title, about, columns, cells }, runs, namesOf) {
+  const rows = runs.flatMap((run) =>
+    namesOf(run).map((name) => [run.title, run.size, name, ...cells(run.sets.flatMap((set) => set[name]))]),
+  );
+  return { title, about, columns: ['Server', 'Members', 'Library', ...columns], rows };
+}
+
+/** A fleet whose costs are counted runs alone, so it has no turns to pair with those of the release. */
+function costComparisonOf(section, runs) {
+  return {
+    ...tableOf(section, runs, () => [current.name, released.name]),
+    title: `${section.title}, compared with ${released.name}`,
+    hasBaseline: true,
+    about: 'The two versions ran one after the other.',
+  };
+}
+
+function timeComparisonOf(part, runs) {
   const names = [current.name, released.name];
   const rows = runs.map(({ title, size, sets }) => {
     const times = names.map((name) => withSpread(sets.flatMap((set) => set[name].map(({ ms }) => ms))));
@@ -103,10 +122,10 @@ for (const name of parts) {
       report.addFailure(`${name}, ${storage}`, error);
     }
   }
-  const rows = runs.flatMap(({ title, rival, size, sets }) =>
-    [current.name, rival].map((library) => [title, size, library, ...part.cells(sets.flatMap((set) => set[library]))]),
-  );
-  report.add({ title: part.title, about: part.about, columns: ['Server', 'Members', 'Library', ...part.columns], rows, runs });
-  if (part.hasBaseline && released) report.add(comparisonOf(part, runs));
+  const comparisonOf = part.metersServer ? costComparisonOf : timeComparisonOf;
+  for (const section of part.sections ?? [part]) {
+    report.add({ ...tableOf(section, runs, ({ rivals }) => [current.name, ...rivals]), runs });
+    if (part.hasBaseline && released) report.add(comparisonOf(section, runs));
+  }
 }
 report.finish({ keep: !quick && parts.length === Object.keys(PARTS).length && storages.length === Object.keys(STORAGES).length });

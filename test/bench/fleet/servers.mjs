@@ -1,4 +1,4 @@
-// Adds `usage` to the servers. It resolves with the calls and the CPU time so far, from counters that need no proxy.
+// Adds `usage` to the servers. It takes the running fleet, and resolves with the calls and the CPU time so far. Neither needs a proxy.
 import { readFileSync } from 'node:fs';
 import { SERVERS } from '../ordinary/servers.mjs';
 
@@ -12,10 +12,9 @@ export const STORAGES = {
 
 async function startRedis(folder) {
   const server = await SERVERS.redis(folder);
-  const usage = async () => {
-    const info = await server.redis.info('all');
-    const total = (pattern) => Array.from(info.matchAll(pattern)).reduce((sum, [, value]) => sum + Number(value), 0);
-    return { calls: total(/^cmdstat_(?:eval|evalsha|bzpopmin):calls=(\d+)/gm), cpuMs: 1000 * total(/^used_cpu_(?:sys|user):([\d.]+)/gm) };
+  const usage = async (fleet) => {
+    const times = (await server.redis.info('cpu')).matchAll(/^used_cpu_(?:sys|user):([\d.]+)/gm);
+    return { cpuMs: Array.from(times).reduce((sum, [, seconds]) => sum + 1000 * Number(seconds), 0), calls: await fleet.redisCommands() };
   };
   return { ...server, usage };
 }

@@ -1,5 +1,6 @@
 // The same few operations for each library. `work` starts workers with their own connections, and resolves with a function that stops them.
-// `workflow` does the same for jobs with durable steps. `call` enqueues a job and resolves with its result.
+// `workflow` does the same for jobs with durable steps. `call` enqueues a job and resolves with its result. `schedule` stores a
+// cron schedule in UTC. With the option `queues`, workers serve all of these queues, and `enqueue` uses them in rotation.
 import { loadPackage } from '../lib/checkouts.mjs';
 
 const PAYLOAD = { to: 'ada@example.org', text: 'x'.repeat(200) };
@@ -13,10 +14,10 @@ const MIXED = Array.from({ length: 15 }, (_, i) => ({
 }));
 
 export const LIBRARIES = {
-  async orchd(storage, { checkout, bundle, isMixed, pool, encryptionKeys } = {}) {
+  async orchd(storage, { checkout, bundle, isMixed, pool, encryptionKeys, queues } = {}) {
     const settings = { ...storage, ...(encryptionKeys && { encryptionKeys }) };
     const { createQueue } = await (bundle ? import(bundle) : loadPackage('orchd', checkout));
-    const requests = isMixed ? MIXED : PLAIN;
+    const requests = queues?.map((queue) => ({ ...PLAIN[0], queue })) ?? (isMixed ? MIXED : PLAIN);
     let sent = 0;
     const request = () => requests[sent++ % requests.length];
     let queue = await createQueue(settings);
@@ -25,7 +26,8 @@ export const LIBRARIES = {
       queue = await createQueue(options);
     };
     const work = async (workers, handler) => {
-      const options = { ...settings, ...pool, workers, handlers: Object.fromEntries(requests.map(({ type }) => [type, handler])) };
+      const limits = queues ? { queues: Object.fromEntries(queues.map((name) => [name, workers])) } : { workers };
+      const options = { ...settings, ...pool, ...limits, handlers: Object.fromEntries(requests.map(({ type }) => [type, handler])) };
       if (settings.storage === 'wal') {
         // Only one queue can open a directory, so that queue has both the callers and the workers.
         await reopen(options);
@@ -40,22 +42,26 @@ export const LIBRARIES = {
       enqueueMany: (count) => queue.enqueueMany(Array.from({ length: count }, request)),
       count: async () => (await queue.counts('default')).ready,
       call: async () => queue.result((await queue.enqueue(request())).id),
+      schedule: (name, cron) => queue.schedules.put(name, { ...request(), cron, timeZone: 'UTC' }),
       work,
       workflow: (workers, run) => work(workers, (_, ctx) => run(ctx.step)),
       close: () => queue.close(),
     };
   },
 
-  async BullMQ({ redisUrl, redisPrefix: name = 'job', postgresUrl }, { migrate = true } = {}) {
+  async BullMQ({ redisUrl, redisPrefix: name = 'job', postgresUrl }, { migrate = true, queues } = {}) {
     const { createPostgresBackend, Queue, QueueEvents, Worker } = await import('bullmq');
     const options = { connection: redisUrl ? { url: redisUrl } : { connectionString: postgresUrl, migrate } };
     const backend = redisUrl ? [] : [createPostgresBackend];
-    const queue = new Queue(name, options, ...backend);
-    await queue.waitUntilReady();
+    const names = queues?.map((suffix) => `${name}-${suffix}`) ?? [name];
+    const producers = names.map((each) => new Queue(each, options, ...backend));
+    await Promise.all(producers.map((producer) => producer.waitUntilReady()));
+    const [queue] = producers;
+    let sent = 0;
     // QueueEvents reads every event of its queue, so it is open only in the load that needs it.
     let events;
     return {
-      enqueue: () => queue.add('job', PAYLOAD),
+      enqueue: () => producers[sent++ % producers.length].add('job', PAYLOAD),
       enqueuePayload: (payload) => queue.add('job', payload),
       enqueueMany: (count) => queue.addBulk(Array(count).fill({ name: 'job', data: PAYLOAD })),
       count: async () => (await queue.getJobCounts()).waiting,
@@ -63,13 +69,14 @@ export const LIBRARIES = {
         if (events === undefined) await (events = new QueueEvents(name, options, ...backend)).waitUntilReady();
         return (await queue.add('job', PAYLOAD)).waitUntilFinished(events);
       },
+      schedule: (id, pattern) => queue.upsertJobScheduler(id, { pattern, tz: 'UTC' }, { name: 'job', data: PAYLOAD }),
       async work(concurrency, handler) {
-        const worker = new Worker(name, handler, { ...options, concurrency }, ...backend);
-        return () => worker.close();
+        const workers = names.map((each) => new Worker(each, handler, { ...options, concurrency }, ...backend));
+        return () => Promise.all(workers.map((worker) => worker.close()));
       },
       async close() {
         await events?.close();
-        await queue.close();
+        await Promise.all(producers.map((producer) => producer.close()));
       },
     };
   },
