@@ -13,8 +13,8 @@ const STEADY = { jobs: 250, perSecond: 50 };
 const BUSY = { jobs: 1500, perSecond: 500 };
 const SPREAD = { jobs: 800, perSecond: 200 };
 const QUEUES = Array.from({ length: 40 }, (_, i) => `queue${i}`);
-/** Counting starts `aheadMs` before the schedules are due, to include reading them in advance. */
-const SCHEDULES = { count: 1000, minLeadMs: 5000, aheadMs: 1200 };
+/** Counting starts `aheadMs` before the schedules are due. It stops `settleMs` after the last job, because a slow member may still be reading. */
+const SCHEDULES = { count: 1000, minLeadMs: 5000, aheadMs: 1200, settleMs: 1500 };
 const HOUR_MS = 3_600_000;
 /** The counts include this time after the last handler, in which the workers store their results and return to waiting. */
 const SETTLE_MS = 200;
@@ -123,7 +123,7 @@ because it does not store schedules.`,
       const dueAt = await storeSchedules(fleet, Math.max(minLeadMs, 2 * (now() - startedAt) + aheadMs));
       if (now() > dueAt - aheadMs) throw new Error('the schedules were not stored before their due time');
       await sleep(dueAt - aheadMs - now());
-      const costs = await meterJobs(fleet, count, () => sleep(aheadMs));
+      const costs = await meterJobs(fleet, count, () => sleep(aheadMs), SCHEDULES.settleMs);
       return { ...costs, ms: Math.max(...(await fleet.ask('starts')).map(({ at }) => at)) - dueAt };
     },
   },
@@ -186,11 +186,11 @@ async function storeSchedules(fleet, leadMs) {
   return now() + (due - Date.now());
 }
 
-async function meterJobs(fleet, jobs, start) {
+async function meterJobs(fleet, jobs, start, settleMs = SETTLE_MS) {
   const before = await fleet.server.usage(fleet);
   await start();
   await fleet.until('finished', jobs);
-  await sleep(SETTLE_MS);
+  await sleep(settleMs);
   const after = await fleet.server.usage(fleet);
   return { calls: (after.calls - before.calls) / jobs, cpuMs: (after.cpuMs - before.cpuMs) / jobs };
 }
