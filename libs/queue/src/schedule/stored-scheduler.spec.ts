@@ -95,6 +95,14 @@ describe('Stored schedules that are due together', () => {
     }
   });
 
+  it('all run if the `random` option returns 1', async () => {
+    const ids = await putMany(300, () => 1000);
+    clock.advance(1000);
+    const requested = start(1);
+    await allHaveRun();
+    expect(requested.sort()).toEqual(ids);
+  });
+
   it('keep their order on a storage that is not shared', async () => {
     setShared(false);
     const ids = await putMany(300, () => 1000);

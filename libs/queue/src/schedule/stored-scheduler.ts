@@ -122,7 +122,7 @@ export class StoredScheduler extends NotifiedService {
     const due = page.filter(({ dueAt }) => (dueAt ?? Infinity) <= now);
     if (!this.storage.capabilities.shared || due.length <= BATCH_SIZE) return batches;
     const shuffled: ScheduleRecord[][] = [];
-    while (batches.length > 0) shuffled.push(...batches.splice(Math.floor(this.#random() * batches.length), 1));
+    while (batches.length > 0) shuffled.push(...batches.splice(Math.floor(this.#random() * batches.length) % batches.length, 1));
     return shuffled;
   }
 
