@@ -30,9 +30,9 @@ export const POLICY = {
     pauseMs: 20,
     /** Behind a transaction pooler, the peers get no notifications and poll every 100 ms. */
     unnotifiedPauseMs: 60,
-    /** For this long after its job has finished, a worker takes the next one without any delay. */
+    /** For this long after its job has finished, a worker polls for the next one without any delay. */
     replaceMs: 100,
-    /** Such a worker repeats an empty poll this many times, divided by the number of peers and rounded up. */
+    /** Such a worker repeats an empty poll at most this many times, divided by the number of peers and rounded up. */
     sharedRepeats: 32,
     /** The longest rest after a poll that has found nothing. The actual rest is random from 0, so that some process always polls soon. */
     lostRace: { perPeerMs: 10, maxMs: 500 },
