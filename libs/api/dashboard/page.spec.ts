@@ -23,7 +23,10 @@ it.each([
   [40.9 * MIN, '40 min'],
   [134 * MIN, '2 h 14 min'],
   [120 * MIN, '2 h'],
+  [24 * 60 * MIN, '1 day'],
+  [48 * 60 * MIN - 1, '1 day 23 h'],
   [9 * 24 * 60 * MIN, '9 days'],
+  [30.5 * 24 * 60 * MIN, '30 days'],
 ])('formats %d ms as %s', (ms, text) => expect(duration(ms).replaceAll('\u00a0', ' ')).toBe(text));
 
 it('formats timestamps relative to now', () => {

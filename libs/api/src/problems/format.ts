@@ -34,7 +34,8 @@ export function duration(ms: number): string {
   if (ms < 10 * MIN) return both(ms, MIN, 'min', S, 's');
   if (ms < H) return join(Math.floor(ms / MIN), 'min');
   if (ms < DAY) return both(ms, H, 'h', MIN, 'min');
-  return join(Math.floor(ms / DAY), ms < 2 * DAY ? 'day' : 'days');
+  if (ms < 10 * DAY) return both(ms, DAY, ms < 2 * DAY ? 'day' : 'days', H, 'h');
+  return join(Math.floor(ms / DAY), 'days');
 }
 
 function both(ms: number, large: number, largeName: string, small: number, smallName: string): string {
