@@ -249,7 +249,7 @@ function copy(text: string): void {
 function rail(): TemplateResult {
   const { view: open } = readAddress(location.hash);
   const current = open === 'groups' ? 'queues' : open;
-  const count = shown === null ? 0 : findProblems(shown).length;
+  const count = shown === null ? 0 : findProblems(shown).filter(({ tone }) => tone !== 'done').length;
   document.title = count > 0 ? `(${count}) orchd` : 'orchd';
   return html`<span class="mark">orchd</span> ${VIEWS.map(
       (name) =>

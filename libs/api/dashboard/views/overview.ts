@@ -130,7 +130,7 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       ${queue === undefined || shows || problem.culprits ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
       ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
-      ${retries === undefined ? nothing : actionButton('Run now…', () => actions.runNow(retries))}
+      ${retries === undefined ? nothing : actionButton('Run now…', () => actions.runNow(retries), isFirst && tone === 'done' ? 'main' : '')}
       ${retries === undefined ? nothing : html`<a class="b" href=${linkTo(retries)}>Show jobs</a>`}
       ${job === undefined ? nothing : html`<a class="b" href=${linkTo({ view: 'jobs', job })}>Show job</a>`}
       ${shows === 'schedules' ? html`<a class="b" href=${linkTo({ view: 'schedules', text: type })}>Show schedules</a>` : nothing}

@@ -6,6 +6,7 @@ import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
 import { withPauses } from '../monitoring/failing-groups.js';
+import { withRecoveries } from '../monitoring/recoveries.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
 import { silentFailures } from '../monitoring/silent-failures.js';
 import { Snapshot } from '../monitoring/snapshot.js';
@@ -52,10 +53,11 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
     await this.queue.backlogRefresh.run();
-    const [dead, retries, { recorded_deaths: deaths = 0, ...silent }] = await Promise.all([
+    const [dead, retries, { recorded_deaths: deaths = 0, ...silent }, runs] = await Promise.all([
       this.dead.errors(new Snapshot(this.storage, maxStaleMs(http))),
       this.retrying.summary(),
       silentFailures(this.queue),
+      this.queue.fleet.recentRuns(),
     ]);
     return {
       ...dead,
@@ -64,8 +66,8 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       ...(deaths > (dead.last_day ?? 0) && { recorded_deaths: deaths }),
       // The figures lag behind the dead jobs, and a killed process loses its latest ones.
       endings: { ...silent.endings, died: Math.max(deaths, dead.last_day ?? 0) },
-      errors: await withPauses(dead.errors.slice(0, limit), this.storage),
-      failing: retries.failing && (await withPauses(retries.failing, this.storage)),
+      errors: await withPauses(withRecoveries(dead.errors.slice(0, limit), runs), this.storage),
+      failing: retries.failing && (await withPauses(withRecoveries(retries.failing, runs), this.storage)),
       retrying: retries.retrying?.slice(0, limit),
     };
   }

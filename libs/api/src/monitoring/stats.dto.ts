@@ -129,6 +129,8 @@ export interface ErrorGroupDto {
    * handler discarded all of them on purpose and they are not confined to a few groups. Otherwise it is absent.
    */
   readonly verdict?: 'rare' | 'expected';
+  /** How many runs of the type have succeeded since the minute of its last failure. It is absent below 10, and if `groups` is set. */
+  readonly succeeded_since?: number;
 }
 
 /** Jobs with the same queue, type and error that await a retry, either of the whole job or of a step. */
@@ -165,6 +167,8 @@ export interface FailingTypeDto {
   readonly failed: number;
   /** When the failures started, in epoch ms. They may have started earlier if that is about an hour ago. */
   readonly since: number;
+  /** How many runs of the type have succeeded since the minute of its last failure. It is absent below 10, and if `groups` is set. */
+  readonly succeeded_since?: number;
 }
 
 /** The jobs that were running during repeated crashes. The other fields describe the one that was requeued most often. */

@@ -8,7 +8,7 @@ const KNOWN_MS = 55 * 60_000;
 
 /** Describes the worst types one by one, and the rest together. */
 export function failingTypes(facts: Facts, max: number): Problem[] {
-  const all = facts.errors?.failing ?? [];
+  const all = (facts.errors?.failing ?? []).filter((type) => !hasRecovered(type, facts.queues));
   const rest = all.length > max + 1 ? all.slice(max) : [];
   const worst = all.slice(0, all.length - rest.length).map((type) => failingRuns(type, facts));
   if (rest.length === 0) return worst;
@@ -22,6 +22,31 @@ export function failingTypes(facts: Facts, max: number): Problem[] {
       retrying: {},
     },
   ];
+}
+
+/** Describes the types that still count as failing, although their latest runs have succeeded. */
+export function recoveredTypes({ errors, queues }: Facts, max: number): Problem[] {
+  const recovered = (errors?.failing ?? []).filter((type) => hasRecovered(type, queues));
+  return recovered.slice(0, max).map((failing) => {
+    const { type, jobs: waiting, succeeded_since: succeeded } = failing;
+    const problem = { tone: 'done', title: `${type} has stopped failing`, text: lastRunsSucceeded(succeeded) } as const;
+    if (waiting === 0) return problem;
+    const advice = `If the cause is fixed, run ${waiting === 1 ? 'it' : 'them'} now.`;
+    return { ...problem, text: `${problem.text} ${awaitRetry(waiting, errors)} ${advice}`, retrying: failing };
+  });
+}
+
+/** A paused queue runs nothing, so the advice to resume it comes first. */
+function hasRecovered({ queue, succeeded_since: succeeded }: ErrorGroupDto | FailingTypeDto, queues: Facts['queues']): boolean {
+  return succeeded !== undefined && !isHeld(queue, queues);
+}
+
+function lastRunsSucceeded(runs: number | undefined): string {
+  return `Its last ${count(runs)} runs succeeded.`;
+}
+
+function awaitRetry(waiting: number, errors: Facts['errors']): string {
+  return `${errors?.retrying_partial ? 'At least ' : ''}${jobs(waiting)} ${waiting === 1 ? 'awaits' : 'await'} a retry.`;
 }
 
 function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): Problem {
@@ -46,7 +71,7 @@ function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): P
   }
   const sentences = [
     runs > 0 && share,
-    `${errors?.retrying_partial ? 'At least ' : ''}${jobs(waiting)} ${waiting === 1 ? 'awaits' : 'await'} a retry.`,
+    awaitRetry(waiting, errors),
     isPaused ? `Fix the cause, then resume ${target}.` : `${pause} to save their attempts, fix the cause, then run them now.`,
   ];
   return {
@@ -84,6 +109,10 @@ export function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number
   const isOngoing = now - last < 60_000;
   const took = last - first;
   const inTime = took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
+  if (hasRecovered(group, queues)) {
+    const text = `${lastRunsSucceeded(group.succeeded_since)} If the cause is fixed, retry the dead jobs.`;
+    return { tone: 'dead', title: `${type} was failing: ${jobs(died)} died ${inTime}`, text, error, group };
+  }
   const title = isPaused
     ? `${paused} after ${jobs(died)} of type ${type} died`
     : `${type} ${isOngoing ? 'is' : 'was'} failing${forGroups}: ${jobs(died)} died ${inTime}`;

@@ -6,7 +6,8 @@ import type { QueueDto } from '../queues/queue.dto.js';
 import type { ListedScheduleDto } from '../schedules/schedule.dto.js';
 
 export interface Problem {
-  readonly tone: 'dead' | 'waiting' | 'paused';
+  /** `done` marks a recovery, which is listed with the problems because its retries are still waiting. */
+  readonly tone: 'dead' | 'waiting' | 'paused' | 'done';
   readonly title: string;
   readonly text: string;
   readonly error?: string;

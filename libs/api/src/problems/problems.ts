@@ -2,7 +2,7 @@ import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
 import type { ErrorGroupDto, UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { maskText } from '../display/index.js';
-import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
+import { crashes, dying, failingTypes, fewDeaths, recoveredTypes } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment, roughly } from './format.js';
 import type { Facts, Problem } from './problem.js';
 import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
@@ -85,6 +85,8 @@ export function findProblems(facts: Facts): Problem[] {
     else if (!isExplained) problem = fallingBehind(queue, facts) ?? heldByGroups(queue, facts);
     if (problem) found.push(problem);
   }
+  // Good news must not hide an incident elsewhere.
+  found.push(...recoveredTypes(facts, MAX_ERRORS));
   // This can last for weeks, so it must not hide an incident.
   if (memory && !isFull) found.push({ tone: 'waiting', title: 'The storage is filling up', text: memory });
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));

@@ -19,6 +19,8 @@ export interface RecentRuns {
   readonly failingSince?: number;
   /** A job that has failed in the latest minute with failures. */
   readonly failedJob?: string;
+  /** The jobs that succeeded after the latest minute with failures, and the start of the first minute with such a job, in epoch milliseconds. */
+  readonly streak?: { readonly done: number; readonly since: number };
 }
 
 interface Minute {
@@ -61,7 +63,18 @@ function judge(minutes: ReadonlyMap<number, Minute>, now: number): Omit<RecentRu
     else if (!hasFoundStart) since = minute * MINUTE_MS;
   }
   const doneInHour = [...minutes.values()].reduce((sum, { done }) => sum + done, 0);
-  return { ...recent, doneInHour, failingSince: recent.failed >= FAILING.runs && isBad(recent) ? since : undefined };
+  const failingSince = recent.failed >= FAILING.runs && isBad(recent) ? since : undefined;
+  return { ...recent, doneInHour, failingSince, streak: streakOf(minutes) };
+}
+
+/** The order of the runs within a minute is unknown, so the successes of a minute with failures do not count. */
+function streakOf(newestFirst: ReadonlyMap<number, Minute>): RecentRuns['streak'] {
+  let streak: RecentRuns['streak'];
+  for (const [minute, { done, failed }] of newestFirst) {
+    if (failed > 0) break;
+    if (done > 0) streak = { done: done + (streak?.done ?? 0), since: minute * MINUTE_MS };
+  }
+  return streak;
 }
 
 function add(newer: Minute | undefined, older: Minute): Minute {
