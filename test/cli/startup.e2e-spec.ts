@@ -89,6 +89,14 @@ describe('startup', () => {
     });
   });
 
+  it('logs its queues, their workers and the number of its handlers once', async () => {
+    const service = await orchd.start({ flags: ['--workers', '3'] });
+    await service.logged(({ msg }) => msg.includes('is ready'));
+    expect(service.log.filter(({ msg }) => msg.startsWith('started'))).toMatchObject([
+      { level: 'info', msg: expect.stringMatching(/^started 3 workers \(default: 3\) with [1-9]\d* handlers$/) },
+    ]);
+  });
+
   it('creates the data directory, accessible only to its owner', async () => {
     const dataDir = join(orchd.folder(), 'a/b');
     await orchd.start({ dataDir });

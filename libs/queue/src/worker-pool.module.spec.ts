@@ -1,4 +1,4 @@
-import { Inject, Injectable, Module, Scope, type ModuleMetadata, type OnModuleInit } from '@nestjs/common';
+import { Inject, Injectable, Module, Scope, type LoggerService, type ModuleMetadata, type OnModuleInit } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { StorageAdapter, StorageModule } from '@orchd/storage';
@@ -7,9 +7,11 @@ import type { Handler, HandlerOptions } from './handler/handler.js';
 import type { JobContext } from './handler/job-context.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
 import type { Job } from './job/job.js';
+import { silentLog } from './logging/log.js';
 import { JobHandler, type HandlerOptionsFactory } from './nest/decorators.js';
 import { QueueModule } from './queue.module.js';
 import { QueueService } from './queue.service.js';
+import { createQueue } from './standalone/create-queue.js';
 import { WorkerPool } from './worker-pool.js';
 import { WorkerPoolModule } from './worker-pool.module.js';
 import { until } from './worker-pool/pool.fixture.js';
@@ -36,13 +38,13 @@ describe('QueueModule and WorkerPoolModule', () => {
   let module: TestingModule | null = null;
   let storage: MemoryStorageAdapter;
 
-  async function application(metadata: ModuleMetadata): Promise<TestingModule> {
+  async function application(metadata: ModuleMetadata, logger: LoggerService | false = false): Promise<TestingModule> {
     storage = new MemoryStorageAdapter();
     module = await Test.createTestingModule({
       ...metadata,
       imports: [StorageModule.forRoot({ adapter: storage }), ...(metadata.imports ?? [])],
     }).compile();
-    module.useLogger(false);
+    module.useLogger(logger);
     return module.init();
   }
 
@@ -58,6 +60,32 @@ describe('QueueModule and WorkerPoolModule', () => {
     await until(async () => (await queue.get(id))!.state === 'done', 'the job');
     expect(app.get(Mailer).sent).toEqual(['ada']);
     expect(await queue.get(id)).toMatchObject({ queue: 'mail', maxAttempts: 2, result: { attempt: 1 } });
+  });
+
+  it('log the queues, their workers and the number of handlers once', async () => {
+    const lines: string[] = [];
+    const pool = WorkerPoolModule.forRoot({ queues: { mail: 2 } });
+    const app = await application(
+      { imports: [QueueModule.forRoot(), QueueModule.forFeature({ name: 'reports', workers: 3 }), pool, MailModule] },
+      { ...silentLog, log: (line: string) => lines.push(line) },
+    );
+    app.get(WorkerPool).start();
+    expect(lines.filter((line) => line.startsWith('started'))).toEqual(['started 5 workers (mail: 2, reports: 3) with 1 handler']);
+  });
+
+  it.each(['info', 'debug'])('log the start to a custom log whose best level for it is %s', async (level) => {
+    const lines: string[] = [];
+    const log = { ...silentLog, [level]: (line: string) => lines.push(line) };
+    await application({ imports: [WorkerPoolModule.forRoot({ workers: 1, log })] });
+    expect(lines).toEqual(['started 1 worker (default: 1) with 0 handlers']);
+  });
+
+  it('log the start, unlike createQueue', async () => {
+    const lines: string[] = [];
+    const note = (line: string): number => lines.push(line);
+    const queue = await createQueue({ storage: 'memory', handlers: { job: () => 'ran' }, log: { ...silentLog, info: note, debug: note } });
+    await queue.close();
+    expect(lines).toEqual([]);
   });
 
   it('take their options from an asynchronous factory', async () => {

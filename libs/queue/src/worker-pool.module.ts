@@ -29,7 +29,11 @@ function createPool(
   injected: InjectedMiddleware,
 ): WorkerPool | null {
   const options = { log: nestLog(WorkerPool.name), ...given, middleware: injected.resolve('middleware', given.middleware) };
-  if (options.workers !== 0) return new WorkerPool(storage, registry, options);
+  if (options.workers !== 0) {
+    const pool = new WorkerPool(storage, registry, options);
+    pool.logsStart = true;
+    return pool;
+  }
   // The other options are validated anyway.
   poolSettings({ ...options, workers: undefined });
   declareAll(registry.queues, options.queues);

@@ -25,6 +25,7 @@ import { Runners } from './worker-pool/run/runners.js';
 import { LoadFailures } from './worker-pool/sandbox/load-failures.js';
 import { PendingSettles } from './worker-pool/settle/pending-settles.js';
 import { Settler } from './worker-pool/settle/settler.js';
+import { ClockWatch } from './worker-pool/supervise/clock-watch.js';
 import { LeaseKeeper } from './worker-pool/supervise/lease-keeper.js';
 import { Monitor } from './worker-pool/supervise/monitor.js';
 import { snapshotOf, type PoolCounters, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
@@ -42,6 +43,8 @@ export class WorkerPool {
   readonly deliveryPublisher: LivePublisher;
   /** @internal Whether schedules are skipped, instead of rejected, if no `QueueService` has registered itself. */
   mayLackQueue = false;
+  /** @internal `WorkerPoolModule` sets this, because a Nest application logs what it starts. */
+  logsStart = false;
   /** @internal `QueueService` sets this, because it has the module's defaults. */
   reportOptions: (() => ReportedOptions) | undefined;
   readonly #options: WorkerPoolOptions;
@@ -55,6 +58,7 @@ export class WorkerPool {
   readonly #monitor: Monitor;
   readonly #keeper: LeaseKeeper;
   readonly #unserved: UnservedJobsWatch;
+  readonly #clockWatch: ClockWatch;
   readonly #member: FleetMember;
   /** It is null until the start, because the storage's capabilities are known only once it is open. */
   #maintenance: Maintenance | null = null;
@@ -106,6 +110,7 @@ export class WorkerPool {
     this.#monitor = new Monitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type), registry);
+    this.#clockWatch = new ClockWatch(settings, storage);
   }
 
   /** True once {@link drain} has been called. A drained pool cannot be started again. */
@@ -280,6 +285,7 @@ export class WorkerPool {
       prunes: true,
       schedules: this.#settings.schedules && (this.#queue || !this.mayLackQueue) ? this.#scheduleHost() : null,
     });
+    if (this.logsStart) this.#logStart();
     this.#warnAboutOptions();
     this.#state = 'running';
     // Neither the clock's timers nor a long poll keep the process alive, so this interval does. Tests with a manual clock are exempt,
@@ -295,6 +301,7 @@ export class WorkerPool {
     ];
     this.#unsubscribe = () => unsubscribes.forEach((unsubscribe) => unsubscribe());
     for (const service of [this.#monitor, this.#keeper, this.#unserved, this.#maintenance]) service.start();
+    if (this.storage.capabilities.shared && isBuiltInClock(this.clock)) this.#clockWatch.start();
     this.#member.join(() => this.#claim());
     this.#claim();
   }
@@ -394,6 +401,16 @@ export class WorkerPool {
     };
   }
 
+  #logStart(): void {
+    const { queues, workers, log } = this.#settings;
+    const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? '' : 's'}`;
+    const perQueue = Array.from(queues, ([queue, served]) => `${queue}: ${served.workers}`).join(', ');
+    const handlers = Array.from(this.registry.all()).length;
+    const message = `started ${count(workers, 'worker')} (${perQueue}) with ${count(handlers, 'handler')}`;
+    if (log.info) log.info(message);
+    else log.debug(message);
+  }
+
   #warnAboutOptions(): void {
     const settings = this.#settings;
     let handlers = 0;
@@ -417,7 +434,7 @@ export class WorkerPool {
         this.#onChange();
       });
     };
-    track(Promise.all([this.#unserved.stop(), this.#maintenance?.stop()]));
+    track(Promise.all([this.#unserved.stop(), this.#clockWatch.stop(), this.#maintenance?.stop()]));
     this.#loop.releaseWaiting();
     await this.#until(() => this.#hurried || this.isQuiet, shutdownGraceMs);
     const unfinished = this.#loop.active();

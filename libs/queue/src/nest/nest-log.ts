@@ -7,11 +7,12 @@ const SUPPORTS_FIELDS = 'stringifyParams' in ConsoleLogger.prototype;
 /** Returns Nest's logger, with support for fields if this version of Nest has it. */
 export function nestLog(context: string): Log {
   const logger = new Logger(context);
-  if (!SUPPORTS_FIELDS) return logger;
+  const info = (message: string): void => logger.log(message);
+  if (!SUPPORTS_FIELDS) return Object.assign(logger, { info });
   const child = (fields: object): Log => ({
     debug: (message) => logger.debug(message, fields),
     warn: (message) => logger.warn(message, fields),
     error: (message) => logger.error(message, fields),
   });
-  return Object.assign(logger, { child });
+  return Object.assign(logger, { info, child });
 }
