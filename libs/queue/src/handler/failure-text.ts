@@ -19,6 +19,15 @@ const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
 const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
 
+/** For each error that was restored from a failed step, the description of the error that the step threw. */
+const savedTexts = new WeakMap<object, string | undefined>();
+
+/** A restored error has neither causes nor a response, so `failureText` takes them from the text that was saved with it. */
+export function withSavedText(error: Error, text: string | undefined): Error {
+  savedTexts.set(error, text);
+  return error;
+}
+
 /**
  * Describes any thrown value, including null, a circular object or an error whose getters throw. Causes are appended, because errors such
  * as "fetch failed" are useless without them. It leaves out requests and rejected input. Never throws.
@@ -90,7 +99,10 @@ function partsOfStack(thrown: unknown): { head: string; frames: string } | null 
 }
 
 function describe(thrown: unknown, causes = MAX_CAUSES): string {
-  const text = describeOne(thrown);
+  const own = describeOne(thrown);
+  const saved = isObject(thrown) ? savedTexts.get(thrown) : undefined;
+  // The handler may have changed the message since.
+  const text = saved?.startsWith(own) ? saved : own;
   const cause = causes > 0 ? causeOf(thrown) : undefined;
   const reason = typeof cause === 'string' || isObject(cause) ? attempt(() => describe(cause, causes - 1)) : undefined;
   return reason === undefined || text.includes(reason) ? text : `${text}: ${reason}`;
@@ -106,8 +118,17 @@ function describeOne(thrown: unknown): string {
   const message = messageOf(thrown);
   const name = field(thrown, 'name');
   if (typeof message !== 'string') return `threw ${attempt(() => thrownJson(thrown)) ?? Object.prototype.toString.call(thrown)}`;
-  if (typeof name === 'string' && !PLAIN_NAMES.includes(name)) return message === '' ? name : `${name}: ${message}`;
-  return message === '' ? 'threw an error without message' : message;
+  const label = typeof name === 'string' && !PLAIN_NAMES.includes(name) ? name : '';
+  return [label, message, attempt(() => nestResponse(thrown))].filter(Boolean).join(': ') || 'threw an error without message';
+}
+
+/**
+ * Returns the JSON of the response of a Nest `HttpException`, unless its message already contains the reason. For an object or a list, that
+ * message is only the name of the class. The exception is recognized by its methods, because this file must not import Nest.
+ */
+function nestResponse(thrown: { getResponse?: () => unknown; getStatus?: unknown }): string | undefined {
+  const response = typeof thrown.getStatus === 'function' ? thrown.getResponse?.() : undefined;
+  return isObject(response) && typeof field(response, 'message') !== 'string' ? thrownJson(response) : undefined;
 }
 
 /**

@@ -1,0 +1,56 @@
+import { BadRequestException, ConflictException, HttpException, NotFoundException } from '@nestjs/common';
+import { IsEmail, validateSync } from 'class-validator';
+import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { failureText } from './failure-text.js';
+
+const textOf = (thrown: unknown): string => failureText(thrown, 1000);
+
+it.each([
+  [new HttpException({ code: 'no_credit' }, 402), 'HttpException: Http Exception: {"code":"no_credit"}'],
+  [new HttpException(['too late'], 400), 'HttpException: Http Exception: ["too late"]'],
+  [new Error('no seat', { cause: new ConflictException({ row: 3 }) }), 'no seat: ConflictException: Conflict Exception: {"row":3}'],
+  [new NotFoundException('no such user'), 'NotFoundException: no such user'],
+  [new HttpException('gone', 410), 'HttpException: gone'],
+])('describes %s with its reason, and only once', (thrown, text) => {
+  expect(textOf(thrown)).toBe(text);
+});
+
+it('keeps the constraints of class-validator, and hides its input', () => {
+  class Contact {
+    @IsEmail({}, { message: '$value is no address' })
+    email = 'ada-at-home';
+    token = 'private-token';
+  }
+  const text = textOf(new BadRequestException(validateSync(new Contact())));
+  expect(text).toContain('"isEmail":"[value] is no address"');
+  expect(text).not.toMatch(/ada-at-home|private-token/);
+});
+
+it('keeps the message if the response cannot be serialized', () => {
+  const response: Record<string, unknown> = {};
+  response.self = response;
+  expect(textOf(new HttpException(response, 500))).toBe('HttpException: Http Exception');
+});
+
+describe('A step that throws a Nest exception', () => {
+  let w: Workflow;
+  beforeEach(async () => {
+    w = await Workflow.create();
+  });
+  afterEach(() => w.f.close());
+
+  it.each([undefined, { maxAttempts: 2 }])(
+    'gives the job its reason, and a catch block its message, with the options %j',
+    async (options) => {
+      const caught: string[] = [];
+      const book = w.work('book', Infinity, new ConflictException({ row: 3 }));
+      const rethrow = (error: Error): never => {
+        caught.push(error.message);
+        throw error;
+      };
+      await w.start((ctx) => ctx.step('book', book, options).catch(rethrow), {}, { maxAttempts: 1 });
+      expect((await w.finish()).error?.message).toContain('Conflict Exception: {"row":3}');
+      expect(caught.at(-1)).toMatch(/^Conflict Exception$/);
+    },
+  );
+});
