@@ -2,6 +2,7 @@ import { inspect } from 'node:util';
 import { InvalidArgumentError, type TransactionOption } from '@orchd/storage/core';
 import { counterpartOf } from '@orchd/storage/internal';
 import type { Log } from './logging/log.js';
+import { timestampWarning } from './time/timestamp-warning.js';
 
 /** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
 const MAX_WARNINGS = 100;
@@ -49,6 +50,12 @@ export class IgnoredOptions {
   /** Warns about the values that are left out of a payload or a signal. */
   omissionsOf(subject: string): (warning: string, topic: string) => void {
     return (warning, topic) => this.warn(`${subject}: ${warning}`, `${subject} ${topic}`);
+  }
+
+  /** Warns once per subject and field if a duration is probably a timestamp. */
+  warnIfTimestamp(subject: string, field: string, ms: number | undefined, alternative?: string): void {
+    const warning = timestampWarning(field, ms, alternative);
+    if (warning) this.warn(`${subject}: ${warning}`, `${subject} timestamp in ${field}`);
   }
 
   warn(message: string, topic = message): void {

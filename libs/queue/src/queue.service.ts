@@ -533,11 +533,11 @@ export class QueueService {
   /**
    * Stops delivering the queue's jobs to any process until it is resumed, even across restarts. Running jobs continue, and new jobs are
    * still accepted. Rejects with `invalid_argument` if 100 queues are already paused.
-   *
    * @param options.forMs resumes the queue after this many milliseconds. It never shortens an existing pause.
    */
   pause(queue: string, options?: { forMs?: number }): Promise<void> {
     this.#ignored.check('pause', options, ['forMs']);
+    this.#ignored.warnIfTimestamp('pause', 'forMs', options?.forMs);
     return this.storage.pause(queue, { forMs: options?.forMs }).then(() => this.pool?.releasePrefetched(queue));
   }
 
@@ -554,12 +554,12 @@ export class QueueService {
 
   /**
    * Stops a group from starting jobs in any process until it is resumed, even across restarts. Jobs that already have a slot can still start.
-   *
    * @param options.forMs resumes the group after this many milliseconds. It never shortens an existing hold.
    */
   async pauseGroup(queue: string, key: string, options: { forMs?: number } = {}): Promise<void> {
     const groupKey = searchedKey('key', key);
     await this.storage.pauseGroup(queue, groupKey, checkOptions('pauseGroup', options, { forMs: is.anything }));
+    this.#ignored.warnIfTimestamp('pauseGroup', 'forMs', options?.forMs);
     this.pool?.releasePrefetched(queue, groupKey);
   }
 

@@ -18,10 +18,21 @@ export interface BackoffOptions extends Partial<BackoffBounds> {
   readonly jitter?: number;
 }
 
-/** Returns the delay after the job's current attempt (R5). Throws if the handler's function throws or returns an invalid value. */
-export function retryDelayMs(job: JobRecord, { delayMs, jitter }: BackoffOptions, error: () => Error, random: () => number): number {
+/**
+ * Returns the delay after the job's current attempt (R5). Throws if the handler's function throws or returns an invalid value.
+ *
+ * @param onRequested receives the delay that `delayMs` specifies, before the jitter is added
+ */
+export function retryDelayMs(
+  job: JobRecord,
+  { delayMs, jitter }: BackoffOptions,
+  error: () => Error,
+  random: () => number,
+  onRequested?: (ms: number) => void,
+): number {
   const attempt = job.attempts + 1;
   const ms = typeof delayMs === 'function' ? checkedDelay(delayMs(attempt, error(), toJob(job))) : delayMs;
+  if (ms !== undefined) onRequested?.(ms);
   if (ms === undefined && jitter === undefined) return backoffDelayMs(job.backoff, attempt, random);
   const plainMs = ms ?? backoffDelayMs(job.backoff, attempt, () => 0);
   return Math.min(LIMITS.durationMs, Math.round(plainMs * (1 + random() * (jitter ?? 0))));

@@ -104,10 +104,14 @@ export class JobFactory {
     // `defineJob` has checked the defaults that come straight from it.
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
-    const omit = this.ignored.omissionsOf(`a '${String(request.type)}' job`);
+    const subject = `a '${String(request.type)}' job`;
+    const omit = this.ignored.omissionsOf(subject);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs, omit);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
     if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
+    this.ignored.warnIfTimestamp(subject, 'delayMs', request.delayMs, 'use runAt');
+    this.ignored.warnIfTimestamp(subject, 'debounce.ms', request.debounce?.ms);
+    this.ignored.warnIfTimestamp(subject, 'childrenTimeoutMs', request.childrenTimeoutMs);
     this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
     if (request.backoff && options.backoff?.delayMs !== undefined) {
       this.ignored.warn(`the backoff of a '${job.type}' job has no effect, because its handler sets backoff.delayMs`);

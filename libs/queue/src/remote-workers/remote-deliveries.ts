@@ -98,7 +98,9 @@ export class RemoteDeliveries {
   async release(lease: Lease, inMs = 0): Promise<void> {
     const job = await this.storage.get(lease.id);
     await this.#fenced(this.storage.release(lease, { inMs }));
-    if (job && isHeld(job, lease)) this.#delivered(job, 'snoozed');
+    if (job === null || !isHeld(job, lease)) return;
+    this.#events.warnIfTimestamp(job, 'in_ms', inMs);
+    this.#delivered(job, 'snoozed');
   }
 
   async #percentOf({ id }: Lease, reported: unknown): Promise<number> {
@@ -111,6 +113,7 @@ export class RemoteDeliveries {
     const disposition = dead ? { dead } : { retryInMs: retryInMs ?? repeatableBackoffMs(job, lease) };
     if (!isHeld(job, lease)) return this.storage.nack(lease, error, disposition, { remove: job.removeOnDead });
     await this.outcomes.nack({ job }, error, disposition);
+    this.#events.warnIfTimestamp(job, 'retry_in_ms', retryInMs);
     const state = dead === true || isLastAttempt(job) ? 'dead' : 'delayed';
     if (!job.cancelRequested) this.#events.emit({ kind: 'failed', job, state, error, isDeliberate: dead === true && !job.cleanUp });
     this.#delivered(job, error.code);
