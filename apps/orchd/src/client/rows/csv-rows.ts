@@ -1,6 +1,7 @@
 import { extname } from 'node:path';
 import { UsageError } from '../../cli/command-error.js';
 import { checkSingleColumn, DELIMITERS, detectDelimiter } from './csv-delimiter.js';
+import { FooterDetector } from './csv-footer.js';
 import { checkHeader, columnNames, isRule, looksLikeData, ONE_COLUMN_ADVICE, renameAdvice } from './csv-header.js';
 import { CsvParser, hasValue, sampleRecords, type CsvRecord } from './csv-parser.js';
 import { findTitledTable, rejectFooter, TOTAL } from './csv-report.js';
@@ -47,22 +48,27 @@ export async function* csvRows(source: AsyncIterableIterator<string>, options: C
   }
   const parser = new CsvParser(delimiter, firstLine);
   let table = hasHeader ? undefined : new CsvTable(undefined, options);
-  for await (const line of lines) {
-    const record = parser.read(line);
-    if (!record || (titled && record.line < titled.header.line)) continue;
-    if (table) {
-      if (titled) rejectFooter(titled, record);
-      const value = table.toObject(record);
-      if (value) yield { line: record.line, value };
-    } else {
-      const below = sample.filter((row) => row.line > record.line);
-      if (headerLine === undefined) checkHeader(record, below);
-      if (options.delimiter === undefined) checkSingleColumn(record, below);
-      table = new CsvTable(record, options);
-      if (titled) warnAbout(record.line, 'is used as the header, and the lines above it are skipped as a title');
+  try {
+    for await (const line of lines) {
+      const record = parser.read(line);
+      if (!record || (titled && record.line < titled.header.line)) continue;
+      if (table) {
+        if (titled) rejectFooter(titled, record);
+        const value = table.toObject(record);
+        if (value) yield { line: record.line, value };
+      } else {
+        const below = sample.filter((row) => row.line > record.line);
+        if (headerLine === undefined) checkHeader(record, below);
+        if (options.delimiter === undefined) checkSingleColumn(record, below);
+        table = new CsvTable(record, options);
+        if (titled) warnAbout(record.line, 'is used as the header, and the lines above it are skipped as a title');
+      }
     }
+    parser.finish();
+  } finally {
+    // If a later line of a footer stops the command, the lines above it have still become jobs.
+    table?.footer.finish();
   }
-  parser.finish();
 }
 
 /** Reads up to the first line of the table, and returns that line and the delimiter that an Excel `sep=` line declares. */
@@ -92,6 +98,7 @@ const NOTE = /^(#\s|```|\(\d+ rows?\b)/;
  * dedupe key stays the same when other rows are corrected.
  */
 class CsvTable {
+  readonly footer = new FooterDetector();
   readonly #names: readonly string[];
   readonly #width: number;
   readonly #spaces: CsvOptions['spaces'];
@@ -116,6 +123,7 @@ class CsvTable {
     if (values.length === 1) this.#checkSingleValue(record);
     this.#checkLength(record);
     if (TOTAL.test(values[0]!)) this.#warnOnce('total', record.line, 'looks like a row of totals, but becomes a job like any other row');
+    else this.footer.add(record.line, values);
     this.#previous = values;
     return Object.fromEntries(this.#names.map((name, i) => [name, values[i] ?? ''] as const).filter(([name]) => name !== ''));
   }

@@ -167,6 +167,40 @@ it.each<[string, string, Options, object]>([
   expect([((await valuesOf(input, options)) as object[])[0], warnings]).toEqual([first, []]);
 });
 
+describe('a footer', () => {
+  const TABLE = 'day,item,price\n2025-05-01,Box,7\n2025-05-02,Bag,8\n';
+  const ROW = '2025-05-03,Tin,9\n';
+
+  it.each<[string, string, number, RegExp, Options?]>([
+    ['a padded note', `${TABLE},,\nPrix hors taxes,,\n`, 3, /line 5: may be a note.*It becomes a job/],
+    ['totals', `${TABLE}合計,,15\n`, 3, /line 4: may be a note/],
+    ['a long disclaimer', TABLE + 'No advice,,\n'.repeat(500), 502, /line 4: .*The 500 rows from this line on/],
+    ['a note above a second table', `${TABLE}Staff,,\nname,role,city\nAnn,clerk,Oslo\n`, 5, /line 4: .*The 3 rows/],
+    ['totals after a subtotal', `${TABLE}Delsum,,15\n${ROW}I alt,,24\n`, 5, /line 6: may be a note/],
+    ['totals in a file without a header', `${ROW}${ROW},Saldo,18\n`, 3, /line 3: may be a note/, { columns: ['a', 'b', 'c'] }],
+    ['totals that their label reveals', `${TABLE}Total,,15\n`, 3, /line 4: looks like a row of totals/],
+  ])('gets one warning and is still read if it is %s', async (_, input, count, warning, options = {}) => {
+    const { rows, error } = await read(input, options, 1000);
+    expect([rows.length, error, warnings]).toEqual([count, undefined, [expect.stringMatching(warning)]]);
+  });
+
+  it('is reported below a title, even if a later line stops the command', async () => {
+    const { rows, error } = await read(`May,,\n${TABLE},Saldo,15\n,,\nPage 1,,\n`);
+    expect([rows.length, error]).toEqual([3, expect.stringMatching(/^line 7: /)]);
+    expect(warnings).toEqual([expect.stringContaining('line 2: is used as the header'), expect.stringContaining('line 5: may be a note')]);
+  });
+
+  it.each([
+    ['a sparse row inside the table', `${TABLE},Lid,\n${ROW}`],
+    ['a last row that lacks only text', `${TABLE}2025-05-03,,9\n`],
+    ['a last row with text in place of a number', `${TABLE}2025-05-03,Tin,free\n`],
+    ['a last row that is as sparse as an earlier one', `${TABLE}2025-05-03,,9\n,Lid,2\n`],
+    ['a sparse second row', `day,item,price\n${ROW},Lid,\n`],
+  ])('is not suspected in %s', async (_, input) => {
+    expect([(await read(input)).error, warnings]).toEqual([undefined, []]);
+  });
+});
+
 describe('a file with a title', () => {
   const TABLE = 'shop,day,sales\nNorth,2025-05-01,7\n"South\nEast",2025-05-02,8\nWest,,\nHill,2025-05-03,n/a\n\nTotal Tools,2025-05-04,9\n';
 
