@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { eventually, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { HostApplication } from '../http/host-application.js';
 
 // Each command starts a process, and some tests run many commands.
@@ -45,6 +45,35 @@ async function withStub(listener: RequestListener, flags: string[], login = ''):
     await once(server.close(), 'close');
   }
 }
+
+it('lists idle queues in the table of queues, but not in its JSON', async () => {
+  const service = await orchd.start({ flags: ['--queues', 'mail,video', '--remote-types', 'far'] });
+  const run = speaker(service, {});
+  await eventually(
+    'the process is listed',
+    async () => (await service.call<{ queues: [] }>('GET', '/queue-settings')).body.queues.length > 0,
+  );
+  expect((await run('queues')).stdout).toMatch(/^QUEUE.*\nmail .*\nvideo .*\nNo queue has jobs or is paused\.\n$/);
+  await service.post('/jobs/batch', {
+    jobs: ['video', 'orphan'].map((queue) => ({ queue, type: 'far', payload: {}, delay_ms: 3_600_000 })),
+  });
+  const rows = (await run('queues')).stdout.trimEnd().replaceAll(/ +/g, ' ').split('\n');
+  expect(rows.slice(1)).toEqual(['mail 0 - 0 0 0 0', 'orphan 0 - 0 1 0 0', 'video 0 - 0 1 0 0']);
+  expect(JSON.parse((await run('queues', '--json')).stdout)).toMatchObject([{ queue: 'orphan' }, { queue: 'video' }]);
+});
+
+it('lists the queues that have jobs even if their settings cannot be read', async () => {
+  const mail = { queue: 'mail', paused: false, oldest_at: null, ready: 0, active: 2, delayed: 0, done: 0, dead: 0, cancelled: 0 };
+  const listener: RequestListener = ({ url }, response) => {
+    if (url!.startsWith('/queues?')) response.end(JSON.stringify({ queues: [mail], partial: [] }));
+    else response.writeHead(403).end(JSON.stringify({ code: 'forbidden', message: 'not allowed' }));
+  };
+  expect(await withStub(listener, ['queues'])).toEqual({
+    code: 0,
+    stdout: expect.stringMatching(/^mail +0 +- +2 /m),
+    stderr: expect.stringContaining('queues without jobs are not listed: not allowed'),
+  });
+});
 
 it('an operator can inspect an incident, stop it and retry its jobs from a shell', async () => {
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN }, flags: ['--queues', 'default,mail'] });

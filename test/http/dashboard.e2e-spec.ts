@@ -41,6 +41,21 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('counts the jobs of busy and idle queues on the Queues page', async () => {
+    const service = await orchd.start({ flags: ['--queues', 'default,mail', '--remote-types', 'far'] });
+    await dead(service, 3);
+    await service.post('/jobs/batch', {
+      jobs: [0, 0, 3_600_000].map((delay) => ({ queue: 'orphan', type: 'far', payload: {}, delay_ms: delay })),
+    });
+    const { page, complaints } = await open(`${service.url}/dashboard#/queues`);
+    const expected = { default: /^3\sdead$/, mail: /^No jobs$/, orphan: /^2\swaiting, 1\sdelayed$/ };
+    for (const [name, hasText] of Object.entries(expected)) {
+      const row = page.locator('tr', { has: page.getByRole('link', { name, exact: true }) });
+      await row.locator('th small', { hasText }).waitFor();
+    }
+    expect(complaints).toEqual([]);
+  });
+
   it('does not report a start in a paused queue, and keeps the toast off the bulk actions on a phone', async () => {
     const service = await orchd.start();
     await service.post('/queues/default/pause');

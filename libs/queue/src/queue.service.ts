@@ -524,7 +524,7 @@ export class QueueService {
     });
   }
 
-  /** Lists the queues that are paused or have ready or active jobs, across all processes, sorted by name. */
+  /** Lists the storage's queues that are paused or have ready or active jobs, sorted by name. `fleet.queueSettings()` lists idle ones. */
   async queues(): Promise<QueueCounts[]> {
     await this.backlogRefresh.run();
     return this.storage.queues();

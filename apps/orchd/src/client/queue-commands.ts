@@ -1,9 +1,9 @@
-import type { AllQueuesDto, PausableQueueDto, PausedQueueDto, QueueDto, StatsDto } from '@orchd/api';
+import type { AllQueuesDto, PausableQueueDto, PausedQueueDto, QueueDto, QueueSettingsListDto, StatsDto } from '@orchd/api';
 import type { Command } from 'commander';
 import { warn } from '../cli/output.js';
 import { age, plain, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
-import { pathOf } from './service-client.js';
+import { pathOf, type ServiceClient } from './service-client.js';
 import { duration } from './values.js';
 
 interface Backlog {
@@ -16,6 +16,8 @@ interface Backlog {
 
 /** Only a pause reports more than whether the queue is paused. */
 type PauseDto = PausableQueueDto & Partial<PausedQueueDto>;
+
+const IDLE = { paused: false, oldest_at: null, delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
 
 export function addQueueCommands(program: Command): void {
   clientCommand(program.command('queues').description("show each queue's jobs by state, and its longest wait"), list);
@@ -57,9 +59,25 @@ function pauseText({ paused_until: until, rate_limited: isLimited }: Pick<QueueD
   return until === undefined ? 'paused' : `${isLimited ? 'rate limited' : 'paused'} for ${age(Math.max(0, until - Date.now()))}`;
 }
 
-async function list({ service, answer }: ClientContext): Promise<void> {
+async function list({ service, answer, isJson }: ClientContext): Promise<void> {
   const all = await service.get<AllQueuesDto>('/queues', { states: 'all' });
-  answer(all.queues, () => (all.queues.length === 0 ? 'No queue has jobs or is paused.\n' : queueTable(all)));
+  // The JSON omits idle queues, because a script may be waiting for an empty list.
+  const queues = isJson ? all.queues : await withIdleQueues(all.queues, service);
+  const note = all.queues.length === 0 ? 'No queue has jobs or is paused.\n' : '';
+  answer(queues, () => (queues.length === 0 ? '' : queueTable({ ...all, queues })) + note);
+}
+
+/** Adds the queues that only have workers or an override, as the dashboard does. A failure must not hide the counts of the others. */
+async function withIdleQueues(queues: AllQueuesDto['queues'], service: ServiceClient): Promise<AllQueuesDto['queues']> {
+  try {
+    const settings = await service.get<QueueSettingsListDto>('/queue-settings');
+    const idle = settings.queues.map(({ queue }) => ({ queue, ...IDLE }));
+    const rows = new Map([...idle, ...queues].map((row) => [row.queue, row]));
+    return [...rows.keys()].sort().map((queue) => rows.get(queue)!);
+  } catch (error) {
+    warn(`queues without jobs are not listed: ${(error as Error).message}`);
+    return queues;
+  }
 }
 
 function setPaused(verb: 'pause' | 'resume'): (context: ClientContext<{ for?: string }>, queues: string[]) => Promise<void> {

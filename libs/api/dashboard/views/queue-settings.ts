@@ -16,7 +16,8 @@ import {
 } from '../components/elements.js';
 import { disagreement, processCount } from '@orchd/api/problems';
 import { invalidField, openForm } from '../components/form.js';
-import { dateTime } from '../components/format.js';
+import { count, dateTime } from '../components/format.js';
+import { shownCount, STATES, type State } from '../components/states.js';
 import type { PageData } from '../data/page-data.js';
 import { pauseMark, queueRates, setPaused } from './queues.js';
 
@@ -24,6 +25,8 @@ type Setting = keyof OwnSettingsDto;
 
 const LABELS: Readonly<Record<Setting, string>> = { workers: 'Workers per process', rate: 'Rate limit', max_active: 'Running at most' };
 const SETTINGS = Object.keys(LABELS) as Setting[];
+/** The order is that of `orchd queues`. */
+const COUNTED: readonly State[] = ['ready', 'active', 'delayed', 'done', 'dead', 'cancelled'];
 const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const NO_LIMIT = 'none';
 
@@ -59,9 +62,8 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
   return html`<tbody>
     <tr>
       <th scope="row" class="wrap">
-        <a href=${linkTo({ view: 'jobs', queue })}>${queue}</a> ${pauseMark(counts, now)}<br /><small
-          >${queueRates(queue, data)}&nbsp;</small
-        >
+        <a href=${linkTo({ view: 'jobs', queue })}>${queue}</a> ${pauseMark(counts, now)}<br /><small>${jobCounts(counts, data)}</small
+        ><br /><small>${queueRates(queue, data)}&nbsp;</small>
       </th>
       ${SETTINGS.map((setting) => html`<td class="wrap" data-label=${LABELS[setting]}><div>${cell(settings, setting)}</div></td>`)}
       <td class="act">
@@ -73,6 +75,16 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
     </tr>
     ${warning ? warningRow(5, `${warning.title}. ${warning.text}`) : nothing}
   </tbody>`;
+}
+
+/** Lists the states in which a queue has jobs. `partial` is undefined until all states have been counted. */
+function jobCounts(counts: QueueDto | undefined, { partial }: PageData): string {
+  const parts = COUNTED.flatMap((state) => {
+    const jobs = counts && shownCount(counts, state);
+    return jobs ? [`${count(jobs)}${partial?.includes(state) ? '+' : ''}\u00a0${STATES[state].label.toLowerCase()}`] : [];
+  });
+  if (partial === undefined) parts.push('counting…');
+  return parts.join(', ') || 'No jobs';
 }
 
 function cell(settings: QueueSettingsDto, setting: Setting): Content {
