@@ -83,7 +83,8 @@ describe('QueueModule and WorkerPoolModule', () => {
   it('log the start, unlike createQueue', async () => {
     const lines: string[] = [];
     const note = (line: string): number => lines.push(line);
-    const queue = await createQueue({ storage: 'memory', handlers: { job: () => 'ran' }, log: { ...silentLog, info: note, debug: note } });
+    const log = { ...silentLog, info: note, debug: note };
+    const queue = await createQueue({ storage: 'memory', handlers: { job: () => 'ran' }, log });
     await queue.close();
     expect(lines).toEqual([]);
   });

@@ -407,7 +407,9 @@ export class WorkerPool {
     const perQueue = Array.from(queues, ([queue, served]) => `${queue}: ${served.workers}`).join(', ');
     const handlers = Array.from(this.registry.all()).length;
     const message = `started ${count(workers, 'worker')} (${perQueue}) with ${count(handlers, 'handler')}`;
-    if (log.info) log.info(message);
+    // `Log` does not declare `info`, because a user's logger may have a member with that name and another type.
+    const { info } = log as { info?: unknown };
+    if (typeof info === 'function') info.call(log, message);
     else log.debug(message);
   }
 

@@ -4,8 +4,6 @@ import { withoutValues } from './error-values.js';
 /** Receives orchd's log messages. Nest's `Logger` and `console` implement this interface. */
 export interface Log {
   debug(message: string): void;
-  /** Receives the line that `WorkerPoolModule` logs when its workers start. Without this method, the line goes to `debug`. */
-  info?(message: string): void;
   warn(message: string): void;
   error(message: string): void;
   /**
