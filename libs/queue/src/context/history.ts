@@ -1,6 +1,6 @@
 import { savedError } from '../handler/context-errors.js';
 import type { ChildOutcome } from '../handler/durable-context.js';
-import { causesOf, withSavedText } from '../handler/failure-text.js';
+import { causesOf, withResponseOf } from '../handler/failure-text.js';
 import type { Job } from '../job/job.js';
 import { RESERVED, seenChild, wasRetriedSince } from '../saved/reserved.js';
 import { failedChildrenValue, type SavedAttempts } from '../saved/step-format.js';
@@ -83,7 +83,7 @@ export class History {
     if (!isPermanent(state)) this.#lock(call, state);
     this.scheduler.noteFailure();
     this.#lastReplayed = this.#replayedStep(call.name);
-    const error = withSavedText(savedError(state.error), state.text);
+    const error = withResponseOf(savedError(state.error), state.text);
     this.#delivered.set(error, call.name);
     throw error;
   }

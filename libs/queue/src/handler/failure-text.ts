@@ -18,23 +18,35 @@ const MAX_HEAD = 1000;
 const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
 const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
+const RESPONSE_LINE = /\nResponse: [{[].*$/;
 
-/** For each error that was restored from a failed step, the description of the error that the step threw. */
-const savedTexts = new WeakMap<object, string | undefined>();
+/** For each error that was restored from a failed step or a sandbox, the response line of the original. */
+const responseLines = new WeakMap<object, string | undefined>();
 
-/** A restored error has neither causes nor a response, so `failureText` takes them from the text that was saved with it. */
-export function withSavedText(error: Error, text: string | undefined): Error {
-  savedTexts.set(error, text);
+/** A restored error has no response, so `failureText` takes it from the description of the original. */
+export function withResponseOf(error: Error, text = ''): Error {
+  responseLines.set(error, RESPONSE_LINE.exec(text)?.[0]);
   return error;
 }
 
 /**
  * Describes any thrown value, including null, a circular object or an error whose getters throw. Causes are appended, because errors such
  * as "fetch failed" are useless without them. It leaves out requests and rejected input. Never throws.
+ *
+ * @param response the last line. The response of a Nest exception gets its own line, because filters compare the first one.
  */
-export function failureText(thrown: unknown, maxLength: number): string {
+export function failureText(thrown: unknown, maxLength: number, response = responseLineOf(thrown)): string {
   const text = attempt(() => describe(thrown)) ?? 'threw a value that cannot be read';
-  return shorten(text, maxLength);
+  return shorten(text.includes(response) ? text : text + response, maxLength);
+}
+
+/** Returns the response of the first Nest exception among the causes, after a line break, or else an empty string. Never throws. */
+export function responseLineOf(thrown: unknown): string {
+  for (const error of causesOf(thrown).filter(isObject)) {
+    const line = responseLines.get(error) ?? attempt(() => nestResponseLine(error));
+    if (line !== undefined) return line;
+  }
+  return '';
 }
 
 /** Removes the middle of a long message, as the storage does. A sandbox cannot import the storage's function. */
@@ -99,10 +111,7 @@ function partsOfStack(thrown: unknown): { head: string; frames: string } | null 
 }
 
 function describe(thrown: unknown, causes = MAX_CAUSES): string {
-  const own = describeOne(thrown);
-  const saved = isObject(thrown) ? savedTexts.get(thrown) : undefined;
-  // The handler may have changed the message since.
-  const text = saved?.startsWith(own) ? saved : own;
+  const text = describeOne(thrown);
   const cause = causes > 0 ? causeOf(thrown) : undefined;
   const reason = typeof cause === 'string' || isObject(cause) ? attempt(() => describe(cause, causes - 1)) : undefined;
   return reason === undefined || text.includes(reason) ? text : `${text}: ${reason}`;
@@ -118,17 +127,17 @@ function describeOne(thrown: unknown): string {
   const message = messageOf(thrown);
   const name = field(thrown, 'name');
   if (typeof message !== 'string') return `threw ${attempt(() => thrownJson(thrown)) ?? Object.prototype.toString.call(thrown)}`;
-  const label = typeof name === 'string' && !PLAIN_NAMES.includes(name) ? name : '';
-  return [label, message, attempt(() => nestResponse(thrown))].filter(Boolean).join(': ') || 'threw an error without message';
+  if (typeof name === 'string' && !PLAIN_NAMES.includes(name)) return message === '' ? name : `${name}: ${message}`;
+  return message === '' ? 'threw an error without message' : message;
 }
 
 /**
- * Returns the JSON of the response of a Nest `HttpException`, unless its message already contains the reason. For an object or a list, that
+ * Returns a line with the response of a Nest `HttpException`, unless its message already contains the reason. For an object or a list, that
  * message is only the name of the class. The exception is recognized by its methods, because this file must not import Nest.
  */
-function nestResponse(thrown: { getResponse?: () => unknown; getStatus?: unknown }): string | undefined {
+function nestResponseLine(thrown: { getResponse?: () => unknown; getStatus?: unknown }): string | undefined {
   const response = typeof thrown.getStatus === 'function' ? thrown.getResponse?.() : undefined;
-  return isObject(response) && typeof field(response, 'message') !== 'string' ? thrownJson(response) : undefined;
+  return isObject(response) && typeof field(response, 'message') !== 'string' ? `\nResponse: ${thrownJson(response)}` : undefined;
 }
 
 /**

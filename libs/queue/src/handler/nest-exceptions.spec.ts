@@ -1,14 +1,19 @@
 import { BadRequestException, ConflictException, HttpException, NotFoundException } from '@nestjs/common';
 import { IsEmail, validateSync } from 'class-validator';
 import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { reviveError, serializeThrown } from '../worker-pool/sandbox/child-side/protocol.js';
 import { failureText } from './failure-text.js';
 
 const textOf = (thrown: unknown): string => failureText(thrown, 1000);
 
 it.each([
-  [new HttpException({ code: 'no_credit' }, 402), 'HttpException: Http Exception: {"code":"no_credit"}'],
-  [new HttpException(['too late'], 400), 'HttpException: Http Exception: ["too late"]'],
-  [new Error('no seat', { cause: new ConflictException({ row: 3 }) }), 'no seat: ConflictException: Conflict Exception: {"row":3}'],
+  [new HttpException({ code: 'no_credit' }, 402), 'HttpException: Http Exception\nResponse: {"code":"no_credit"}'],
+  [new HttpException(['too late'], 400), 'HttpException: Http Exception\nResponse: ["too late"]'],
+  [
+    new Error('no seat', { cause: new ConflictException({ row: 3 }) }),
+    'no seat: ConflictException: Conflict Exception\nResponse: {"row":3}',
+  ],
+  [new HttpException({ row: 3 }, 400, { cause: new Error('full') }), 'HttpException: Http Exception: full\nResponse: {"row":3}'],
   [new NotFoundException('no such user'), 'NotFoundException: no such user'],
   [new HttpException('gone', 410), 'HttpException: gone'],
 ])('describes %s with its reason, and only once', (thrown, text) => {
@@ -19,17 +24,27 @@ it('keeps the constraints of class-validator, and hides its input', () => {
   class Contact {
     @IsEmail({}, { message: '$value is no address' })
     email = 'ada-at-home';
+    @IsEmail({}, { message: '$value is no address' })
+    card = 4111111111111111;
     token = 'private-token';
   }
   const text = textOf(new BadRequestException(validateSync(new Contact())));
   expect(text).toContain('"isEmail":"[value] is no address"');
-  expect(text).not.toMatch(/ada-at-home|private-token/);
+  expect(text).not.toMatch(/ada-at-home|private-token|4111/);
 });
 
 it('keeps the message if the response cannot be serialized', () => {
   const response: Record<string, unknown> = {};
   response.self = response;
   expect(textOf(new HttpException(response, 500))).toBe('HttpException: Http Exception');
+});
+
+it('reports the response from a sandbox, and keeps it out of the message that a retry rule sees', () => {
+  const revived = reviveError(structuredClone(serializeThrown(new HttpException({ code: 'no_credit' }, 402), 1000)));
+  expect([revived.message, textOf(revived)]).toEqual([
+    'HttpException: Http Exception',
+    'HttpException: Http Exception\nResponse: {"code":"no_credit"}',
+  ]);
 });
 
 describe('A step that throws a Nest exception', () => {
@@ -49,7 +64,7 @@ describe('A step that throws a Nest exception', () => {
         throw error;
       };
       await w.start((ctx) => ctx.step('book', book, options).catch(rethrow), {}, { maxAttempts: 1 });
-      expect((await w.finish()).error?.message).toContain('Conflict Exception: {"row":3}');
+      expect((await w.finish()).error?.message).toContain('Conflict Exception\nResponse: {"row":3}');
       expect(caught.at(-1)).toMatch(/^Conflict Exception$/);
     },
   );

@@ -24,7 +24,8 @@ export function thrownJson(thrown: object): string | undefined {
   const json = stringify(thrown, function (this: Record<string, unknown>, name, value: unknown) {
     if (++values > MAX_VALUES) return undefined;
     if (REJECTED_NAMES.includes(name)) {
-      if (typeof value === 'string' && value.length >= MIN_HIDDEN_LENGTH) rejected.push(value);
+      const text = typeof value === 'number' ? String(value) : value;
+      if (typeof text === 'string' && text.length >= MIN_HIDDEN_LENGTH) rejected.push(text);
       return undefined;
     }
     if (SENT_NAMES.includes(name) || (HOLDER_NAMES.includes(name) && typeof value === 'object')) return undefined;

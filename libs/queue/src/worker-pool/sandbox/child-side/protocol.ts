@@ -1,4 +1,4 @@
-import { errorFields, failureText, stackOf } from '../../../handler/failure-text.js';
+import { errorFields, failureText, responseLineOf, shorten, stackOf, withResponseOf } from '../../../handler/failure-text.js';
 import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../../handler/handler-outcome.js';
 import type { Job } from '../../../job/job.js';
 import type { ContextCalls, DeliverySignal, WorkflowOptions } from '../../../context/context-port.js';
@@ -102,6 +102,8 @@ export interface ParentChannel {
 /** A thrown value in a form that can be sent between the pool and a sandbox. */
 export interface ThrownValue {
   readonly message: string;
+  /** The response line of a Nest exception. It is not part of the message, which a retry rule may compare. */
+  readonly response?: string;
   readonly stack: string | null;
   readonly outcome: HandlerOutcome | null;
   /** Properties to copy to the revived error, such as the `code` of an `OrchdError`. */
@@ -110,12 +112,18 @@ export interface ThrownValue {
 
 /** Never throws, whatever the value is. */
 export function serializeThrown(thrown: unknown, maxLength: number): ThrownValue {
-  const value = { message: failureText(thrown, maxLength), stack: stackOf(thrown), outcome: outcomeOf(thrown) };
+  const response = shorten(responseLineOf(thrown), maxLength);
+  const value = {
+    message: failureText(thrown, maxLength, ''),
+    ...(response && { response }),
+    stack: stackOf(thrown),
+    outcome: outcomeOf(thrown),
+  };
   return errorFields(thrown).name === 'JobSuspended' ? { ...value, properties: { isSuspended: true } } : value;
 }
 
-export function reviveError({ message, stack, outcome, properties }: ThrownValue): Error {
-  const error = Object.assign(new Error(message), properties);
+export function reviveError({ message, response, stack, outcome, properties }: ThrownValue): Error {
+  const error = Object.assign(withResponseOf(new Error(message), response), properties);
   // Otherwise the stack would point at this function.
   error.stack = stack ?? message;
   return outcome === null ? error : Object.assign(error, { [HANDLER_OUTCOME]: outcome });
