@@ -58,7 +58,7 @@ it('lists idle queues in the table of queues, but not in its JSON', async () => 
     jobs: ['video', 'orphan'].map((queue) => ({ queue, type: 'far', payload: {}, delay_ms: 3_600_000 })),
   });
   const rows = (await run('queues')).stdout.trimEnd().replaceAll(/ +/g, ' ').split('\n');
-  expect(rows.slice(1)).toEqual(['mail 0 - 0 0 0 0', 'orphan 0 - 0 1 0 0', 'video 0 - 0 1 0 0']);
+  expect(rows.slice(1)).toEqual(['orphan 0 - 0 1 0 0', 'video 0 - 0 1 0 0', 'mail 0 - 0 0 0 0']);
   expect(JSON.parse((await run('queues', '--json')).stdout)).toMatchObject([{ queue: 'orphan' }, { queue: 'video' }]);
 });
 

@@ -67,13 +67,13 @@ async function list({ service, answer, isJson }: ClientContext): Promise<void> {
   answer(queues, () => (queues.length === 0 ? '' : queueTable({ ...all, queues })) + note);
 }
 
-/** Adds the queues that only have workers or an override, as the dashboard does. A failure must not hide the counts of the others. */
+/** Appends the queues that only have workers or an override, as the dashboard lists them too. A failure must not hide the counts of the others. */
 async function withIdleQueues(queues: AllQueuesDto['queues'], service: ServiceClient): Promise<AllQueuesDto['queues']> {
   try {
     const settings = await service.get<QueueSettingsListDto>('/queue-settings');
-    const idle = settings.queues.map(({ queue }) => ({ queue, ...IDLE }));
-    const rows = new Map([...idle, ...queues].map((row) => [row.queue, row]));
-    return [...rows.keys()].sort().map((queue) => rows.get(queue)!);
+    const listed = new Set(queues.map(({ queue }) => queue));
+    const idle = settings.queues.filter(({ queue }) => !listed.has(queue));
+    return [...queues, ...idle.map(({ queue }) => ({ queue, ...IDLE }))];
   } catch (error) {
     warn(`queues without jobs are not listed: ${(error as Error).message}`);
     return queues;
