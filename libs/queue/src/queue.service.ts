@@ -52,7 +52,7 @@ import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
 import { CancelledRuns } from './schedule/cancelled-runs.js';
 import { Schedules } from './schedule/schedules.js';
-import { WorkerOptions } from './schedule/worker-options.js';
+import { FleetDefaults } from './schedule/fleet-defaults.js';
 import { JobResults } from './waiting/job-results.js';
 import { JobWaits } from './waiting/job-waits.js';
 import { checkedType } from './waiting/results.js';
@@ -135,9 +135,9 @@ export class QueueService {
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
     this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
     this.#cancelledRuns = new CancelledRuns(storage, this.#log);
-    const workers = new WorkerOptions(storage, registry, this.#jobs, pool?.clock ?? systemClock);
-    if (pool) pool.reportOptions = () => workers.report();
-    this.#edits = new JobEdits(storage, this.#jobs, middleware, this.#cancelledRuns, workers);
+    const defaults = new FleetDefaults(storage, registry, this.#jobs, pool?.clock ?? systemClock);
+    if (pool) pool.reportOptions = () => defaults.report();
+    this.#edits = new JobEdits(storage, this.#jobs, middleware, this.#cancelledRuns, defaults);
     this.#results = new JobResults({
       waits,
       jobs: this.#jobs,
@@ -169,13 +169,13 @@ export class QueueService {
           checkNewJob(this.#jobs.create(prepared, request));
         } catch (error) {
           // A worker may have the handler, the queue or the `groupLimit` that this process lacks.
-          const reported = await workers.reportedFor(prepared).catch(() => null);
+          const reported = await defaults.reportedFor(prepared).catch(() => null);
           if (!reported || request.defaults) throw error;
           checkNewJob(this.#jobs.create(reported.request, request));
         }
         return prepared;
       },
-      requestOf: (name, schedule) => workers.requestOf(name, schedule, (problem) => this.#log.warn(`schedule '${name}': ${problem}`)),
+      requestOf: (name, schedule) => defaults.requestOf(name, schedule, (problem) => this.#log.warn(`schedule '${name}': ${problem}`)),
       enqueue: (request, sentAs) => this.enqueue(request, { sentAs }),
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
     });

@@ -27,7 +27,7 @@ import { PendingSettles } from './worker-pool/settle/pending-settles.js';
 import { Settler } from './worker-pool/settle/settler.js';
 import { ClockWatch } from './worker-pool/supervise/clock-watch.js';
 import { LeaseKeeper } from './worker-pool/supervise/lease-keeper.js';
-import { Monitor } from './worker-pool/supervise/monitor.js';
+import { HangMonitor } from './worker-pool/supervise/hang-monitor.js';
 import { snapshotOf, type PoolCounters, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 import { UnservedJobsWatch, type UnservedJobs, type UnservedReason } from './worker-pool/supervise/unserved-jobs.js';
 import { WorkerLoop } from './worker-pool/run/worker-loop.js';
@@ -55,7 +55,7 @@ export class WorkerPool {
   readonly #runners: Runners;
   readonly #children: ChildStore;
   readonly #loop: WorkerLoop;
-  readonly #monitor: Monitor;
+  readonly #hangMonitor: HangMonitor;
   readonly #keeper: LeaseKeeper;
   readonly #unserved: UnservedJobsWatch;
   readonly #clockWatch: ClockWatch;
@@ -107,7 +107,7 @@ export class WorkerPool {
       changeQueues: (change) => this.#changeQueues(change),
     });
     addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);
-    this.#monitor = new Monitor(settings, registry, this.#loop);
+    this.#hangMonitor = new HangMonitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type), registry);
     this.#clockWatch = new ClockWatch(settings, storage);
@@ -295,12 +295,12 @@ export class WorkerPool {
       this.storage.subscribe((event) => {
         if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);
       }),
-      this.registry.subscribe(() => this.#monitor.refreshInterval()),
+      this.registry.subscribe(() => this.#hangMonitor.refreshInterval()),
       this.registry.subscribe(() => this.#claim()),
       this.registry.subscribe(() => this.#member.announce()),
     ];
     this.#unsubscribe = () => unsubscribes.forEach((unsubscribe) => unsubscribe());
-    for (const service of [this.#monitor, this.#keeper, this.#unserved, this.#maintenance]) service.start();
+    for (const service of [this.#hangMonitor, this.#keeper, this.#unserved, this.#maintenance]) service.start();
     if (this.storage.capabilities.shared && isBuiltInClock(this.clock)) this.#clockWatch.start();
     this.#member.join(() => this.#claim());
     this.#claim();
@@ -455,7 +455,7 @@ export class WorkerPool {
     this.registry.events.stopRunning();
     this.#onChange();
     this.#unsubscribe?.();
-    await Promise.all([this.#monitor.stop(), this.#keeper.stop(), this.#runners.close()]);
+    await Promise.all([this.#hangMonitor.stop(), this.#keeper.stop(), this.#runners.close()]);
     if (this.#keepAlive) clearInterval(this.#keepAlive);
   }
 

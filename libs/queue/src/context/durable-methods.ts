@@ -10,7 +10,7 @@ import { childOutcomes, type ChildRequests } from './children.js';
 import { FanOut } from './fan-out.js';
 import { History } from './history.js';
 import type { Call } from './pause-order.js';
-import { handled, runningStep, Scheduler } from './scheduler.js';
+import { handled, runningStep, StepScheduler } from './step-scheduler.js';
 import { listed } from './shape-warnings.js';
 import { SignalWaits } from './signal-waits.js';
 import { StepLog } from './step-log.js';
@@ -29,7 +29,7 @@ interface SignalOptions {
 
 /** The durable methods of `WorkflowContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
 export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 'complete'> {
-  readonly #scheduler: Scheduler;
+  readonly #scheduler: StepScheduler;
   readonly #log: StepLog;
   readonly #history: History;
   readonly #steps: Steps;
@@ -44,7 +44,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     private readonly port: ContextPort,
     job: Job,
   ) {
-    const scheduler = (this.#scheduler = new Scheduler(port));
+    const scheduler = (this.#scheduler = new StepScheduler(port));
     this.#log = new StepLog(port, scheduler, job.cleanUp !== undefined);
     this.#history = new History(port, job, this.#log, scheduler);
     this.#steps = new Steps(port, job, this.#log, scheduler, this.#history);

@@ -7,7 +7,7 @@ import type { SavedAttempts } from '../saved/step-format.js';
 import { warnOnce, type ContextPort, type NoRoom, type WaitState } from './context-port.js';
 import { batchesOf, countOf, type ChildRequests } from './children.js';
 import type { History } from './history.js';
-import type { Scheduler } from './scheduler.js';
+import type { StepScheduler } from './step-scheduler.js';
 import { failedAttempt } from './step-attempt.js';
 import type { StepLog } from './step-log.js';
 
@@ -17,7 +17,7 @@ export class FanOut {
     private readonly port: ContextPort,
     private readonly job: Job,
     private readonly log: StepLog,
-    private readonly scheduler: Scheduler,
+    private readonly scheduler: StepScheduler,
     private readonly history: History,
   ) {}
 

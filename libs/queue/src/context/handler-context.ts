@@ -8,7 +8,7 @@ import type { Job } from '../job/job.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
 import { warnOfLateValue } from './late-values.js';
-import { noteSignalRead, runningStep } from './scheduler.js';
+import { noteSignalRead, runningStep } from './step-scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
 

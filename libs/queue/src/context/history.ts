@@ -7,7 +7,7 @@ import { failedChildrenValue, type SavedAttempts } from '../saved/step-format.js
 import type { ContextPort } from './context-port.js';
 import { OutcomeOrder } from './outcome-order.js';
 import type { Call } from './pause-order.js';
-import { runningStep, type Scheduler, type StepFrame } from './scheduler.js';
+import { runningStep, type StepScheduler, type StepFrame } from './step-scheduler.js';
 import { StepFailures } from './step-failures.js';
 import type { StepLog } from './step-log.js';
 import { JobSuspended } from '../handler/durable-context.js';
@@ -48,7 +48,7 @@ export class History {
     private readonly port: ContextPort,
     private readonly job: Job,
     private readonly log: StepLog,
-    private readonly scheduler: Scheduler,
+    private readonly scheduler: StepScheduler,
   ) {
     this.plainFailures = new StepFailures({
       write: (name, failure) => log.save('failure', name, failure && log.stamped(failure)),

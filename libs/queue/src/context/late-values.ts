@@ -1,6 +1,6 @@
 // Many streams end quietly when their signal fires, so a step can return half a value. Rejecting such a value could repeat finished work.
 import { reportLoss, type ContextPort } from './context-port.js';
-import type { StepFrame } from './scheduler.js';
+import type { StepFrame } from './step-scheduler.js';
 
 /** Describes what has fired a signal that the step may be using, if anything has. */
 export function interruptionOf(frame: StepFrame): string | undefined {

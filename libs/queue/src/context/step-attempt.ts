@@ -9,7 +9,7 @@ import { checkStepOptions, mergeStepOptions, type StepOptions } from '../handler
 import type { Job } from '../job/job.js';
 import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from './context-port.js';
 import type { Call } from './pause-order.js';
-import { noteSignalRead, type StepFrame } from './scheduler.js';
+import { noteSignalRead, type StepFrame } from './step-scheduler.js';
 
 export type StepFunction = (step: StepAttempt) => unknown;
 

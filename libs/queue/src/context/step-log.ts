@@ -15,7 +15,7 @@ import {
 } from '../saved/step-format.js';
 import { readNote, type StepPlace } from '../saved/step-note.js';
 import { RETRIED_CHILDREN, warnOnce, type ContextPort, type DeliveryFacts, type DurableCalls } from './context-port.js';
-import { runningStep, type Scheduler } from './scheduler.js';
+import { runningStep, type StepScheduler } from './step-scheduler.js';
 
 const MAX_NAMES = 1000;
 const MAX_NAME_LENGTH = 255;
@@ -58,7 +58,7 @@ export class StepLog {
 
   constructor(
     private readonly port: ContextPort,
-    private readonly scheduler: Scheduler,
+    private readonly scheduler: StepScheduler,
     /** Whether this delivery runs `onCancel` instead of the handler. */
     readonly inCleanUp: boolean,
   ) {}

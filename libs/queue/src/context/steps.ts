@@ -11,7 +11,7 @@ import type { History } from './history.js';
 import { interruptionOf, warnOfLateValue } from './late-values.js';
 import type { Turn } from './outcome-order.js';
 import type { Call } from './pause-order.js';
-import { handled, runningStep, type Scheduler } from './scheduler.js';
+import { handled, runningStep, type StepScheduler } from './step-scheduler.js';
 import { failedAttempt, optionsOf, runAndSave, withSignal, withTimeout, type AttemptOutcome, type StepFunction } from './step-attempt.js';
 import type { StepLog } from './step-log.js';
 
@@ -42,7 +42,7 @@ export class Steps {
     private readonly port: ContextPort,
     private readonly job: Job,
     private readonly log: StepLog,
-    private readonly scheduler: Scheduler,
+    private readonly scheduler: StepScheduler,
     private readonly history: History,
   ) {}
 

@@ -7,7 +7,7 @@ import { toJob, type Job } from '../job/job.js';
 import type { EnqueueChain } from '../middleware/chain.js';
 import { changeWait, getIfAllowed } from '../saved/wait-changes.js';
 import type { CancelledRuns } from '../schedule/cancelled-runs.js';
-import type { WorkerOptions } from '../schedule/worker-options.js';
+import type { FleetDefaults } from '../schedule/fleet-defaults.js';
 import { renewIfOverdue } from '../worker-pool/expiry.js';
 import { startOver, type StartOverOptions } from './start-over.js';
 import { shown } from '../job/unreadable.js';
@@ -22,7 +22,7 @@ export class JobEdits {
     private readonly jobs: JobFactory,
     private readonly middleware: EnqueueChain,
     private readonly cancelledRuns: CancelledRuns,
-    private readonly workers: WorkerOptions,
+    private readonly fleetDefaults: FleetDefaults,
   ) {}
 
   async update<P>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
@@ -58,7 +58,7 @@ export class JobEdits {
 
   async runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
     const promoted = await changeWait(this.storage, job, 0, async () => {
-      const reportedMs = job ? await this.workers.expireAfterMsOf(job) : undefined;
+      const reportedMs = job ? await this.fleetDefaults.expireAfterMsOf(job) : undefined;
       const mayExpire = reportedMs !== undefined || this.jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
       if (mayExpire) await renewIfOverdue(this.storage, id, (type) => reportedMs ?? this.jobs.optionsOf({ type }).expireAfterMs);
       return this.storage.promote(id);

@@ -130,7 +130,10 @@ export class PendingClaims {
     const handover = this.#handoverFor(request);
     if (handover !== undefined && !(await this.#waitToPoll(request, handover.pollAtMs, deadlineMs))) return [];
     for (let isRepeat = handover !== undefined; !signal?.aborted && this.#open; isRepeat = true) {
-      if (isRepeat && request[BEFORE_NEXT_POLL] && !((await request[BEFORE_NEXT_POLL]()) && !signal?.aborted && this.#open)) break;
+      if (isRepeat && request[BEFORE_NEXT_POLL]) {
+        const mayPoll = await request[BEFORE_NEXT_POLL]();
+        if (!mayPoll || signal?.aborted || !this.#open) break;
+      }
       const isWaiting = hasWaited || isRepeat;
       const { count } = notifications;
       const isAnnounced = (this.#announced.get(queue) ?? 0) > clock.monoMs();

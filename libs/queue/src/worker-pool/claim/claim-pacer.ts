@@ -136,7 +136,7 @@ export class ClaimPacer {
     if (this.#types.length === 0) return;
     const { workers } = this.settings.queues.get(this.queue)!;
     const { shared, pipelinesClaims } = this.storage.capabilities;
-    const turns = this.turns?.apply ? this.turns : undefined;
+    const turns = this.turns?.areTaken ? this.turns : undefined;
     const isSplit = this.#hasBacklog && shared && workers >= (pipelinesClaims ? 2 : POLICY.claim.splitFromWorkers);
     const ahead = Math.min(this.capacity.ahead(this.queue), (turns?.hasBacklog ?? this.#hasBacklog) ? Infinity : 0);
     const slots = workers + Math.max(0, ahead);

@@ -57,7 +57,7 @@ export class Turns {
     this.#clock = clockForTurns(settings.clock) ?? settings.clock;
   }
 
-  get apply(): boolean {
+  get areTaken(): boolean {
     return this.peers.all > 0 && (!(this.#isExempt || this.#hasSeenExemptJob) || ALWAYS_TAKES_TURNS in this.#clock);
   }
 
@@ -89,7 +89,7 @@ export class Turns {
 
   /** Call this when a worker becomes free. */
   finished(): void {
-    if (this.apply) this.#finishedAtMs.push(this.#clock.monoMs());
+    if (this.areTaken) this.#finishedAtMs.push(this.#clock.monoMs());
     this.#endPause?.();
   }
 
@@ -139,7 +139,7 @@ export class Turns {
       const busyMs = pauseMs * Math.sqrt(1 - this.lane.idle() / this.#workers);
       const restMs = this.settings.random() * Math.min(lostRace.perPeerMs * this.peers.equal, lostRace.maxMs);
       const ms = Math.max(busyMs, polledAtMs + restMs - this.#clock.monoMs());
-      if (ms > 0 && this.apply) await new Promise<void>((resolve) => this.#pause(ms, resolve));
+      if (ms > 0 && this.areTaken) await new Promise<void>((resolve) => this.#pause(ms, resolve));
       polledAtMs = this.#clock.monoMs();
       return true;
     };

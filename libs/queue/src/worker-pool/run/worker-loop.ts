@@ -83,7 +83,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     for (const queue of settings.queues.keys()) this.configure(queue);
   }
 
-  /** Step 1: claims jobs and starts each of them on a free worker. */
+  /** Claims jobs and starts each of them on a free worker. */
   async #claim(queue: string, pacer: ClaimPacer, plan: ClaimPlan): Promise<void> {
     const { owner, leaseMs, clock, queues } = this.settings;
     const { limit, waitMs, signal, turn } = plan;
@@ -318,9 +318,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
 
   setPeers(queue: string, peers: Peers): void {
     const { turns, pacer } = this.#lanes.get(queue)!;
-    const applied = turns.apply;
+    const wereTaken = turns.areTaken;
     turns.peers = peers;
-    if (turns.apply && !applied) pacer.restartIfIdle();
+    if (turns.areTaken && !wereTaken) pacer.restartIfIdle();
   }
 
   /** Stops claiming for good and fires `ctx.shutdown`. Running handlers continue. */

@@ -12,7 +12,7 @@ const { checksPerTimeout, maxIntervalMs, longRunMs } = POLICY.monitor;
  * Finds hung handlers by their missing heartbeats, never by the age of the job. If the monitor itself was delayed, by a blocked event loop
  * or SIGSTOP, handlers could not send heartbeats either, so that time does not count against them (R8).
  */
-export class Monitor extends PeriodicService {
+export class HangMonitor extends PeriodicService {
   protected readonly name = 'monitor';
   readonly #warnedTypes = new Set<string>();
 

@@ -13,7 +13,7 @@ import { jobOf, type StoredSchedule } from './stored-schedule.js';
 const REUSE_MS = 1000;
 
 /** Shares the workers' job options through their heartbeats, so that an operator's action has the same effect in every process. */
-export class WorkerOptions {
+export class FleetDefaults {
   /** The results of the group functions, by declared schedule. */
   readonly #groups = new Map<string, JobRequest['group']>();
   #recent: { readonly readMs: number; readonly workers: Promise<HeartbeatRecord[]> } | undefined;

@@ -35,7 +35,7 @@ let runningInProcess = 0;
  * Decides when the steps and waits of one delivery run. Steps run concurrently. Pauses are served one at a time while no step runs, in an
  * order that does not depend on timing.
  */
-export class Scheduler {
+export class StepScheduler {
   readonly #warnings: ShapeWarnings;
   /** The calls that have not resolved or rejected yet. */
   readonly #pending = new Set<Call>();

@@ -2,7 +2,7 @@ import { PoolFixture, turns, until, type Entry } from '../pool.fixture.js';
 
 const HB = 200;
 
-describe('Monitor', () => {
+describe('HangMonitor', () => {
   let fixture: PoolFixture;
 
   async function start(options: Parameters<typeof PoolFixture.create>[0] = {}): Promise<void> {
