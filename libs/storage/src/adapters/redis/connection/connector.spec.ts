@@ -168,3 +168,22 @@ describeRedis('a connection to Redis', () => {
     expect(sourceReads).toBe(0);
   });
 });
+
+it("does not send the master's password to a Sentinel that has not asked for one", async () => {
+  const requests: string[] = [];
+  const sentinel = createServer((socket) =>
+    socket.once('data', (request) => {
+      requests.push(String(request));
+      socket.destroy();
+    }),
+  ).listen(0, '127.0.0.1');
+  await once(sentinel, 'listening');
+  const target = parseRedisUrl(`redis+sentinel://:master-secret@127.0.0.1:${(sentinel.address() as AddressInfo).port}/jobs`);
+  const connector = new Connector({ target, key: KEY, name: 'test', timeoutMs: 30_000 });
+  try {
+    while (requests.length < 3) await expect(connector.connect(new AbortController().signal)).rejects.toThrow('behind the Sentinels');
+  } finally {
+    sentinel.close();
+  }
+  expect(requests.join()).not.toContain('master-secret');
+});
