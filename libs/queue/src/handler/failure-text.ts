@@ -18,7 +18,7 @@ const MAX_HEAD = 1000;
 const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
 const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
-const RESPONSE_LINE = /\nResponse: [{[].*$/;
+const RESPONSE_LINE = /\nResponse: [{[][^\n]*$/;
 
 /** For each error that was restored from a failed step or a sandbox, the response line of the original. */
 const responseLines = new WeakMap<object, string | undefined>();

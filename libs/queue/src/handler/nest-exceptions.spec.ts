@@ -47,6 +47,11 @@ it('reports the response from a sandbox, and keeps it out of the message that a 
   ]);
 });
 
+it('keeps a response with a Unicode line separator after a sandbox', () => {
+  const revived = reviveError(structuredClone(serializeThrown(new HttpException({ note: 'a\u2028b' }, 402), 1000)));
+  expect(textOf(revived)).toContain('\nResponse: {"note":"a\u2028b"}');
+});
+
 describe('A step that throws a Nest exception', () => {
   let w: Workflow;
   beforeEach(async () => {
