@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { root, step } from './run.mjs';
+import { skipReasons } from './skip-reasons.mjs';
 import { SUITES } from './test-suites.mjs';
 
 const SLOWEST_FILES = 20;
@@ -26,4 +27,14 @@ export function printSlowestFiles(suite) {
   for (const { name, ms } of files.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST_FILES)) {
     console.log(`${(ms / 1000).toFixed(1).padStart(7)} s  ${relative(root, name)}`);
   }
+}
+
+/** Repeats Jest's totals, which the list of slow files has pushed out of view, and explains the skipped tests. */
+export function printTotals(suite) {
+  const results = readResults(suite);
+  if (results === null) return;
+  const reasons = skipReasons(results);
+  const skipped = results.numPendingTests + results.numTodoTests;
+  console.log(`${results.numPassedTests} of ${results.numTotalTests} tests passed${skipped > 0 ? `, and ${skipped} were skipped:` : '.'}`);
+  for (const line of reasons) console.log(line);
 }

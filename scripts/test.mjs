@@ -3,7 +3,7 @@
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
 import { providePrograms } from './provide-programs.mjs';
-import { jest, printSlowestFiles } from './run-jest.mjs';
+import { jest, printSlowestFiles, printTotals } from './run-jest.mjs';
 import { report, step } from './run.mjs';
 
 const flag = { type: 'boolean' };
@@ -20,5 +20,6 @@ if (checks?.ok === false) process.exit(1);
 
 const result = await jest(suite);
 printSlowestFiles(suite);
+printTotals(suite);
 report(result);
 process.exitCode = result.ok ? 0 : 1;

@@ -6,12 +6,14 @@ import { approval, review } from './jobs.js';
 const callModel = jest.fn<Services['callModel']>();
 const publish = jest.fn<Services['publish']>();
 const summarize: Services['callModel'] = (_customer, text) => Promise.resolve(new Response(text.toUpperCase()));
+// Some tests cause failures on purpose, so the warnings about them are not printed.
+const log = { debug: jest.fn(), warn: jest.fn(), error: console.error };
 let queue: TestQueue;
 
 beforeEach(async () => {
   callModel.mockReset().mockImplementation(summarize);
   publish.mockReset();
-  queue = await createTestQueue(jobOptions({ callModel, publish }));
+  queue = await createTestQueue({ ...jobOptions({ callModel, publish }), log });
 });
 afterEach(() => queue.close());
 

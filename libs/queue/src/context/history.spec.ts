@@ -4,6 +4,7 @@ import { OrchdError } from '@orchd/storage';
 import type { WorkflowContext } from '../handler/durable-context.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { silentLog } from '../logging/log.js';
+import { QueueService } from '../queue.service.js';
 import { createTestQueue } from '../testing/create-test-queue.js';
 import { turns, until } from '../worker-pool/pool.fixture.js';
 import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
@@ -11,8 +12,11 @@ import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 const ONCE = { steps: { maxAttempts: 1 } };
 
 let w: Workflow;
+/** Bulk retries go through this queue, because the fixture's queue would print their warnings about parents that have moved on. */
+let operator: QueueService;
 beforeEach(async () => {
   w = await Workflow.create();
+  operator = new QueueService(w.f.storage, w.f.registry, { log: silentLog });
   w.f.registry.register('child', w.work('child', 1, new DiscardJob('down')));
 });
 afterEach(() => w.f.close());
@@ -21,7 +25,7 @@ const step = (ctx: WorkflowContext, name: string, failures = 0) => ctx.step(name
 
 async function retried() {
   expect((await w.finish()).state).toBe('dead');
-  await w.f.queue.bulk('retry', { parent: w.id });
+  await operator.bulk('retry', { parent: w.id });
   await w.f.queue.retry(w.id);
   return w.finish();
 }
@@ -86,7 +90,7 @@ it.each([
     for await (const { state } of await ctx.children('parts', [{ type: 'child' }])) await ctx.step('summary', () => state);
   }, options);
   await w.finish();
-  expect(await w.f.queue.bulk('retry', { type: 'child' })).toMatchObject({ count, skipped: 1 - count });
+  expect(await operator.bulk('retry', { type: 'child' })).toMatchObject({ count, skipped: 1 - count });
 });
 
 describe('The stored error of a retried job', () => {
@@ -108,7 +112,7 @@ describe('The stored error of a retried job', () => {
       ONCE,
     );
     const first = (await w.finish()).error!.message;
-    await w.f.queue.bulk('retry', { parent: w.id });
+    await operator.bulk('retry', { parent: w.id });
     await until(async () => (await w.f.queue.list({ type: 'child' })).jobs.every(({ state }) => state === 'done'), 'the retried child');
     const [line, note, ...repairs] = (await retried()).error!.message.split('\n');
     expect([line, seen.size]).toEqual([first, 1]);

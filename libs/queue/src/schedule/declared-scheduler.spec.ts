@@ -246,7 +246,7 @@ describe('Declared schedules', () => {
   ])('restore a cancelled run only if its job is deleted on purpose: %s', async (_, remove, expected) => {
     await start(another(NIGHTLY));
     await minutes(1);
-    const producer = new QueueService(fixture.storage, new HandlerRegistry());
+    const producer = new QueueService(fixture.storage, new HandlerRegistry(), { log: silentLog });
     await producer.bulk('cancel', { type: 'report' });
     await minutes(1);
     await remove(producer);

@@ -27,7 +27,7 @@ function findPrograms(): string | null {
 
 export function describePostgres(title: string, body: () => void): void {
   if (folder !== null) return describe(title, body);
-  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no PostgreSQL server here)`, body); // Only CI requires a server.
+  if (process.env.CI !== 'true') return describe.skip(`${title} (needs PostgreSQL)`, body); // Only CI requires a server.
   describe(title, () => {
     it('finds PostgreSQL, which CI must have', () => {
       throw new Error('there is no initdb; apt-get install postgresql');

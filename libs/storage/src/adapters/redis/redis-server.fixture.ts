@@ -18,7 +18,7 @@ const missing = spawnSync(BINARY, ['--version']).error !== undefined;
 
 export function describeRedis(title: string, body: () => void): void {
   if (!missing) return describe(title, body);
-  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no ${BINARY} here)`, body); // Only CI requires a server.
+  if (process.env.CI !== 'true') return describe.skip(`${title} (needs ${BINARY})`, body); // Only CI requires a server.
   describe(title, () => {
     it(`finds ${BINARY}, which CI must have`, () => {
       throw new Error(`there is no ${BINARY}; apt-get install redis-server`);
