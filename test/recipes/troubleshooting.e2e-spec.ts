@@ -124,6 +124,26 @@ it('shows the error of a dead job, and the advised command runs the job after th
   await jobs.reached(ID, 'done');
 });
 
+it('lists a job that never finishes, and the advised commands free its worker and run it again', async () => {
+  const section = guide.section('A job never finishes');
+  const hangOnce = 'if (job.payload && ctx.epoch === 1) await new Promise(() => setInterval(() => {}, 1000));';
+  const service = await orchd.start({ storage: 'memory', flags: ['--workers', '1', ...mailHandler(hangOnce)] });
+  const jobs = new JobClient(service);
+  const ID = await jobs.accepted({ type: 'mail.send', payload: true });
+  await jobs.reached(ID, 'active');
+  const waiting = await jobs.accepted({ type: 'mail.send' });
+  const listed = await outputOf(section.source(0, 'sh'), service);
+  expect(listed).toContain(ID);
+  expect(listed).not.toContain(waiting);
+  expect(await service.call('GET', '/readyz')).toMatchObject({ status: 200 });
+
+  await outputOf(section.source(1, 'sh'), service, { ID });
+  await jobs.reached(ID, 'cancelled');
+  await jobs.reached(waiting, 'done');
+  await outputOf(section.quote(/`(orchd jobs retry[^`]+)`/), service, { ID });
+  await jobs.reached(ID, 'done');
+});
+
 describe('a job ran twice', () => {
   const section = guide.section('A job ran twice');
 
