@@ -48,7 +48,7 @@ describe('restoring a backup', () => {
 
 describe('scaling workers to zero', () => {
   it('keeps a worker while the only job is running', async () => {
-    const advice = guide.section('Monitoring').quote(/scale workers to zero ([^.]+)/);
+    const advice = new Guide('operations/monitoring.md').section('Scaling to zero').quote(/scale workers to zero ([^.]+)/);
     const service = await orchd.start({ storage: 'memory', flags: ['--remote-types', 'export'] });
     await service.post('/jobs', { type: 'export' });
     expect((await service.post('/work/claim', { lease_ms: 600_000 })).body).toMatchObject({ jobs: [{ type: 'export' }] });
