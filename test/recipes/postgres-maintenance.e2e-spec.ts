@@ -92,42 +92,52 @@ describePostgres('the maintenance of the job table', () => {
     expect([await settings(), warnings]).toEqual([UNTUNED, []]);
   });
 
-  it('shows a bloated primary key, and rebuilds it while each job runs once', async () => {
+  it.each([
+    ['orchd.job_pkey', 'id'],
+    ['orchd.job_key', 'dedupeKey'],
+  ])('shows that %s is bloated, and rebuilds it while each %s runs once', async (index, field) => {
     const section = PAGE.section('Reindexing');
     const limit = Number(section.quote(/is\s+above\s+(\d+)/));
-    const bytesPerJob = async (): Promise<number> =>
-      Number(((await server.do(section.source(0, 'sql'))) as [{ bytes_per_job: string }])[0].bytes_per_job);
+    const reindex = section.quote(new RegExp(`^(REINDEX .* ${index};)$`, 'm'));
+    const bytesPerJob = async (): Promise<number> => {
+      const rows = (await server.do(section.source(0, 'sql'))) as { name: string; bytes_per_job: string }[];
+      return Number(rows.find(({ name }) => name === index)?.bytes_per_job);
+    };
     const indexBytes = async (): Promise<number> =>
-      ((await server.do(`SELECT pg_relation_size('orchd.job_pkey')::int AS bytes`)) as [{ bytes: number }])[0].bytes;
-    const ran: string[] = [];
+      ((await server.do(`SELECT pg_relation_size('${index}')::int AS bytes`)) as [{ bytes: number }])[0].bytes;
+    const ran: unknown[] = [];
     const queue = await createQueue({
       storage: 'postgres',
       postgresUrl: server.url(),
-      handlers: { mail: ({ id }) => ran.push(id) },
+      handlers: { mail: ({ payload }) => ran.push(payload) },
       log: { debug: () => undefined, warn: () => undefined, error: warn },
     });
     toClose.push(() => queue.close());
-    await queue.enqueueMany(Array.from({ length: 10_000 }, (_, i) => ({ type: 'mail', payload: i % 100, delayMs: 86_400_000 })));
+    const delayed = { type: 'mail', delayMs: 86_400_000 };
+    await queue.enqueueMany(
+      Array.from({ length: 10_000 }, (_, i) => ({ ...delayed, payload: i % 100, dedupeKey: `order-${1_000_000 + i}` })),
+    );
     expect(await bytesPerJob()).toBeLessThan(limit);
     await server.do(`DELETE FROM orchd.job WHERE payload <> '0'`);
     await server.do('VACUUM orchd.job');
     expect(await bytesPerJob()).toBeGreaterThan(limit);
     const bloated = await indexBytes();
 
-    const ids: string[] = [];
+    const names: string[] = [];
     const produce = async (): Promise<void> => {
       for (let i = 0; i < 40; i++) {
-        const request = { type: 'mail', id: `mail-${ids.length}` };
-        ids.push(request.id);
+        const name = `mail-${names.length}`;
+        const request = { type: 'mail', payload: name, [field]: name };
+        names.push(name);
         await Promise.all([queue.enqueue(request), queue.enqueueAndWait(request)]);
       }
     };
     const rebuild = async (): Promise<void> => {
-      for (let i = 0; i < 1000 && ran.length < 200; i++) await server.do(section.source(1, 'sql'));
+      for (let i = 0; i < 1000 && ran.length < 200; i++) await server.do(reindex);
     };
     await Promise.all([rebuild(), ...Array.from({ length: 5 }, produce)]);
 
-    expect([ran.sort(), warnings]).toEqual([ids.sort(), []]);
+    expect([ran.sort(), warnings]).toEqual([names.sort(), []]);
     expect(await bytesPerJob()).toBeLessThan(limit);
     expect(await indexBytes()).toBeLessThan(bloated / 5);
   });
