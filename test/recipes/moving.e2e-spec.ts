@@ -41,7 +41,7 @@ async function openFailing(withHandler: (handle: () => never) => orchd.CreateQue
 }
 
 describe('a method that had @Cron', () => {
-  const guide = new Guide('guides/schedules.md').section('Moving from `@nestjs/schedule`');
+  const guide = new Guide('getting-started/from-nestjs-schedule.md');
   const inTokyo = { Intl: { DateTimeFormat: () => new Intl.DateTimeFormat('en', { timeZone: 'Asia/Tokyo' }) } };
   const load = () => guide.block<{ asCron: (cron: string) => orchd.HandlerOptions }>(0, {}, inTokyo);
   const schedule = (options: orchd.HandlerOptions) => openFailing((handle) => ({ invoices: { ...options, handle } }));
