@@ -24,6 +24,7 @@ const ALL_PACKAGES = {
   python3: () => isCommand('python3'),
   'chromium-headless-shell': () => isCommand('chromium-headless-shell'),
   nginx: () => isCommand('nginx'),
+  rsync: () => isCommand('rsync'),
 };
 
 /** Resolves when the programs are installed or cannot be installed. `all` includes those that only the long suite needs. */

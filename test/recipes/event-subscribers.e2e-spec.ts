@@ -1,0 +1,65 @@
+// The recipe for one event that starts several jobs, when the event is delivered again and a subscriber fails.
+import { afterEach, expect, it } from '@jest/globals';
+import * as orchd from 'orchd';
+import { createTestQueue, type TestQueue, type TestQueueOptions } from 'orchd/testing';
+import { Guide } from '../harness/guide.js';
+
+interface Sample {
+  readonly subscribers: orchd.JobDefinition<{ order: number }>[];
+  readonly onOrderPaid: (event: object) => Promise<void>;
+}
+
+const HOUR_MS = 3_600_000;
+const EVENT = { id: 'evt_1', order: 4711 };
+const guide = new Guide('guides/unique-jobs.md').section('One event that starts several jobs');
+const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
+
+let queue: TestQueue;
+afterEach(() => queue.close());
+
+/** The CRM is down, so its job is dead after two attempts. `takeRuns` returns the runs since its last call. */
+async function open(options: TestQueueOptions = {}) {
+  const runs: string[] = [];
+  function handle({ type }: orchd.Job): void {
+    runs.push(type);
+    if (type === 'crm.update') throw new Error('the CRM is down');
+  }
+  const { subscribers } = await guide.block<Sample>(0, { orchd });
+  queue = await createTestQueue({ handlers: subscribers.map((job) => job.handler(handle)), maxAttempts: 2, log, ...options });
+  const { onOrderPaid } = await guide.block<Sample>(0, { orchd }, { queue });
+  async function takeRuns(afterMs = 0): Promise<string[]> {
+    await queue.drain();
+    await queue.advance(afterMs);
+    return runs.splice(0).sort();
+  }
+  return { onOrderPaid, takeRuns };
+}
+
+it('runs each subscriber once, whether the repeat arrives at once, during a backoff or after a job is dead', async () => {
+  const { onOrderPaid, takeRuns } = await open();
+  await Promise.all([onOrderPaid(EVENT), onOrderPaid(EVENT)]);
+  expect(await takeRuns()).toEqual(['crm.update', 'receipt.send', 'stock.reserve']);
+  await onOrderPaid({ ...EVENT, delivery: 3 });
+  expect(await takeRuns(HOUR_MS)).toEqual(['crm.update']);
+  await onOrderPaid({ ...EVENT, delivery: 4 });
+  expect(await takeRuns(HOUR_MS)).toEqual([]);
+  expect(await queue.counts('default')).toMatchObject({ done: 2, dead: 1 });
+
+  await expect(onOrderPaid({ ...EVENT, order: 4712 })).rejects.toMatchObject({ code: 'conflict' });
+  await onOrderPaid({ ...EVENT, id: 'evt_2' });
+  expect(await takeRuns()).toHaveLength(3);
+});
+
+it.each<[string, TestQueueOptions, number]>([
+  // A test queue keeps finished jobs forever, unless the option is present.
+  ['a day by default', { keepFinishedMs: undefined }, 24],
+  ['as long as keepFinishedMs', { keepFinishedMs: 96 * HOUR_MS }, 96],
+])('protects done jobs for %s, and a dead job beyond that', async (_, options, hours) => {
+  const { onOrderPaid, takeRuns } = await open(options);
+  await onOrderPaid(EVENT);
+  await takeRuns((hours - 1) * HOUR_MS);
+  await onOrderPaid(EVENT);
+  expect(await takeRuns(2 * HOUR_MS)).toEqual([]);
+  await onOrderPaid(EVENT);
+  expect(await takeRuns()).toEqual(['receipt.send', 'stock.reserve']);
+});
