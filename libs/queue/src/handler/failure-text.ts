@@ -137,7 +137,7 @@ function describeOne(thrown: unknown): string {
  */
 function nestResponseLine(thrown: { getResponse?: () => unknown; getStatus?: unknown }): string | undefined {
   const response = typeof thrown.getStatus === 'function' ? thrown.getResponse?.() : undefined;
-  return isObject(response) && typeof field(response, 'message') !== 'string' ? `\nResponse: ${thrownJson(response)}` : undefined;
+  return isObject(response) && typeof field(response, 'message') !== 'string' ? `\nResponse: ${thrownJson(response, true)}` : undefined;
 }
 
 /**

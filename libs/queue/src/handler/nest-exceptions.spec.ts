@@ -33,6 +33,10 @@ it('keeps the constraints of class-validator, and hides its input', () => {
   expect(text).not.toMatch(/ada-at-home|private-token|4111/);
 });
 
+it('keeps a rejected number in the first line of a plain object, which error filters compare', () => {
+  expect(textOf({ status: 4000, reason: 'above 4000', value: 4000 })).toBe('threw {"status":4000,"reason":"above 4000"}');
+});
+
 it('keeps the message if the response cannot be serialized', () => {
   const response: Record<string, unknown> = {};
   response.self = response;

@@ -17,14 +17,17 @@ const MAX_VALUES = 1000;
 /**
  * Returns the JSON of a thrown value that has no message, without requests and rejected input. What remains is the reason, such as a status, a
  * code or the constraints of a field. Throws for a cycle, like `JSON.stringify`.
+ *
+ * @param hidesNumbers whether a rejected number is also hidden where a message quotes it. It is off for the first line of an error,
+ * because existing error filters contain such numbers.
  */
-export function thrownJson(thrown: object): string | undefined {
+export function thrownJson(thrown: object, hidesNumbers = false): string | undefined {
   const rejected: string[] = [];
   let values = 0;
   const json = stringify(thrown, function (this: Record<string, unknown>, name, value: unknown) {
     if (++values > MAX_VALUES) return undefined;
     if (REJECTED_NAMES.includes(name)) {
-      const text = typeof value === 'number' ? String(value) : value;
+      const text = hidesNumbers && typeof value === 'number' ? String(value) : value;
       if (typeof text === 'string' && text.length >= MIN_HIDDEN_LENGTH) rejected.push(text);
       return undefined;
     }
