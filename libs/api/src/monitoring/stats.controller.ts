@@ -42,7 +42,7 @@ export class StatsController {
     const parked = queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
     const { configured, healthy, busy, replaced, zombies, longestRunMs } = workers;
     const { kind, durability } = this.storage.capabilities;
-    const { writable, figures } = this.storage.health();
+    const { writable, figures, evictionPolicy } = this.storage.health();
     return {
       jobs: ready + delayed + active + done + dead + cancelled,
       ready,
@@ -72,7 +72,7 @@ export class StatsController {
         fsync_p99_ms: figures.fsyncP99Ms,
         disk_free_bytes: figures.diskFreeBytes,
         memory_used_ratio: figures.memoryUsedRatio,
-        memory_warning: isFilling(figures) ? memoryWarning(figures, counts) : undefined,
+        memory_warning: isFilling(figures) ? memoryWarning({ figures, evictionPolicy }, counts) : undefined,
       },
       uptime_s: Math.round(process.uptime() * MS_PER_S) / MS_PER_S,
     };

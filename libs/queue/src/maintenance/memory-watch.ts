@@ -23,7 +23,8 @@ export class MemoryWatch extends PeriodicService {
   }
 
   protected async tick(): Promise<void> {
-    const { figures } = this.storage.health();
+    const health = this.storage.health();
+    const { figures } = health;
     const { deletedEarly = 0 } = figures;
     const nowMs = this.clock.monoMs();
     // The count starts again when another process takes over a shared directory, so it can also fall.
@@ -36,7 +37,7 @@ export class MemoryWatch extends PeriodicService {
       );
     }
     if (isFilling(figures) && nowMs >= this.#quietUntilMs.filling) {
-      this.log.warn(memoryWarning(figures, await this.storage.counts()));
+      this.log.warn(memoryWarning(health, await this.storage.counts()));
       this.#quietUntilMs.filling = nowMs + WARN_EVERY_MS;
     }
   }

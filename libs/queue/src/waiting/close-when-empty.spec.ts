@@ -96,8 +96,8 @@ describe('closeWhenEmpty', () => {
 
   it('warns of a storage that is filling up, even in a run that has nothing to do', async () => {
     const queue = await open();
-    const figures = { memoryUsedRatio: 0.8, evictionPolicy: 'volatile-lru' };
-    jest.spyOn(adapter, 'health').mockReturnValue({ ...adapter.health(), figures });
+    const filling = { figures: { memoryUsedRatio: 0.8 }, evictionPolicy: 'volatile-lru' };
+    jest.spyOn(adapter, 'health').mockReturnValue({ ...adapter.health(), ...filling });
     expect(await run(queue)).toEqual({ isEmpty: true, ms: 0 });
     expect(warnings).toEqual([expect.stringMatching(/80%.*volatile-lru/)]);
   });

@@ -1,4 +1,4 @@
-import type { JobCounts, JobState, StorageFigures } from './index.js';
+import type { JobCounts, JobState, StorageFigures, StorageHealth } from './index.js';
 
 /** The alert OrchdStorageFills has the same threshold. */
 const FILLING_FROM = 0.75;
@@ -17,7 +17,8 @@ export function isFilling({ memoryUsedRatio = 0 }: StorageFigures): boolean {
 }
 
 /** Describes how full the storage is, what happens at its limit, and what to do. */
-export function memoryWarning({ memoryUsedRatio = 0, deletedEarly, evictionPolicy }: StorageFigures, counts: JobCounts): string {
+export function memoryWarning({ figures, evictionPolicy }: Pick<StorageHealth, 'figures' | 'evictionPolicy'>, counts: JobCounts): string {
+  const { memoryUsedRatio = 0, deletedEarly } = figures;
   const usage = `The storage uses ${Math.min(100, Math.round(100 * memoryUsedRatio))}% of its memory limit`;
   const makesRoom = deletedEarly !== undefined;
   const advice = jobAdvice(counts, makesRoom);

@@ -113,13 +113,15 @@ export interface StorageHealth {
   /** How many bytes of the write-ahead log have been replayed. It is null unless the storage is opening. */
   readonly replay: { readonly done: number; readonly total: number } | null;
   readonly figures: StorageFigures;
+  /** Redis's `maxmemory-policy`. It is present only if the server has a memory limit, and evicts keys at that limit. */
+  readonly evictionPolicy?: string;
   /** True while broadcasts of other processes do not arrive, for example during an outage or behind a transaction pooler. */
   readonly missesBroadcasts?: boolean;
   /** True during a handover to another server. The storage counts as writable, but calls wait until that server is ready. */
   readonly awaitsServer?: boolean;
 }
 
-/** Measurements of a storage. Each adapter reports the ones that apply to it. */
+/** Measurements of a storage, all of which are numbers. Each adapter reports the ones that apply to it. */
 export interface StorageFigures {
   readonly segments?: number;
   readonly bytes?: number;
@@ -131,12 +133,10 @@ export interface StorageFigures {
   /** The space that was available to this process on the storage's disk at the last check. */
   readonly diskFreeBytes?: number;
   /**
-   * The used share of the storage's memory limit. At 1, enqueues are rejected, unless an `evictionPolicy` makes room. On Redis the limit
+   * The used share of the storage's memory limit. At 1, enqueues are rejected, unless the server evicts keys to make room. On Redis the limit
    * is `maxmemory`, if that is set. The write-ahead log does not count done and cancelled jobs, because it deletes them to make room.
    */
   readonly memoryUsedRatio?: number;
-  /** Redis's `maxmemory-policy`. It is present only if the server has a memory limit, and evicts keys at that limit. */
-  readonly evictionPolicy?: string;
   /** How many done and cancelled jobs were deleted to make room since the storage opened. It is present only if the storage does that. */
   readonly deletedEarly?: number;
   /**

@@ -1,9 +1,9 @@
-import type { Clock, StorageFigures } from '../../../contract/index.js';
+import type { Clock, StorageHealth } from '../../../contract/index.js';
 import { infoFields, type CommandCaller } from './server-facts.js';
 
 /** Tracks the used share of `maxmemory`. It has no timer, because the calls that count and prune jobs refresh it. */
 export class MemoryGauge {
-  figures: StorageFigures = {};
+  health: Pick<StorageHealth, 'figures' | 'evictionPolicy'> = { figures: {} };
   #readAtMs = -Infinity;
 
   constructor(
@@ -24,6 +24,8 @@ export class MemoryGauge {
     const ratio = (Number(field('used_memory')) - Number(field('mem_not_counted_for_evict'))) / Number(field('maxmemory'));
     const policy = field('maxmemory_policy');
     const evicts = policy !== '' && policy !== 'noeviction';
-    this.figures = Number.isFinite(ratio) ? { memoryUsedRatio: ratio, ...(evicts && { evictionPolicy: policy }) } : {};
+    this.health = Number.isFinite(ratio)
+      ? { figures: { memoryUsedRatio: ratio }, ...(evicts && { evictionPolicy: policy }) }
+      : { figures: {} };
   }
 }

@@ -25,7 +25,7 @@ describeRedis("Redis's eviction policy", () => {
     await setPolicy(policy);
     const { adapter } = await open();
     const counts = await adapter.counts();
-    return memoryWarning(adapter.health().figures, { ...counts, done: 3 });
+    return memoryWarning(adapter.health(), { ...counts, done: 3 });
   }
 
   it('causes one warning if it is unknown, and the adapter still works', async () => {
@@ -56,6 +56,13 @@ describeRedis("Redis's eviction policy", () => {
     expect(warning).toMatch(consequence);
     expect(warning).not.toContain('rejects new jobs');
     expect(warning).toMatch(/noeviction.*raise.*maxmemory.*--state done/);
+  });
+
+  it('is not among the figures, which applications export as numbers', async () => {
+    await setPolicy('volatile-lru');
+    const { adapter } = await open();
+    await adapter.counts();
+    expect(adapter.health().figures).toEqual({ memoryUsedRatio: expect.any(Number) });
   });
 
   it('makes the memory warning describe rejected jobs if it is noeviction', async () => {
