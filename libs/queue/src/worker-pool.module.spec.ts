@@ -80,6 +80,11 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(lines).toEqual(['started 1 worker (default: 1) with 0 handlers']);
   });
 
+  it('start with a custom log that only has warn and error', async () => {
+    const log = { ...silentLog, debug: undefined as never };
+    await expect(application({ imports: [WorkerPoolModule.forRoot({ workers: 1, log })] })).resolves.toBeDefined();
+  });
+
   it('log the start, unlike createQueue', async () => {
     const lines: string[] = [];
     const note = (line: string): number => lines.push(line);

@@ -408,9 +408,10 @@ export class WorkerPool {
     const handlers = Array.from(this.registry.all()).length;
     const message = `started ${count(workers, 'worker')} (${perQueue}) with ${count(handlers, 'handler')}`;
     // `Log` does not declare `info`, because a user's logger may have a member with that name and another type.
-    const { info } = log as { info?: unknown };
-    if (typeof info === 'function') info.call(log, message);
-    else log.debug(message);
+    // A logger that is written in JavaScript may also lack `debug`, which must not fail the start.
+    const { info, debug } = log as { info?: unknown; debug?: unknown };
+    const write = typeof info === 'function' ? info : debug;
+    if (typeof write === 'function') write.call(log, message);
   }
 
   #warnAboutOptions(): void {
