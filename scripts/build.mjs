@@ -1,21 +1,9 @@
 // Compiles the workspace, copies the launcher into the service's output, and assembles the published package in dist/.
 // Installs and tests pass `--noCheck`, which skips the type checker, and keeps the previous build if nothing has changed.
 import { spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import {
-  cpSync,
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { digestOf, digestOfCompiledLibs, LIBS_STAMP } from './build-stamp.mjs';
 import { root } from './run.mjs';
 
 process.chdir(root);
@@ -35,20 +23,6 @@ const INPUTS = [
   'tsconfig.build.json',
 ];
 const OUTPUTS = [...PROJECTS.map((project) => join(project, 'dist')), 'dist', 'llms.txt'];
-/** The entries of a directory that a digest skips. */
-const SKIPPED = /^(dist|node_modules|\.tsbuildinfo)$|\.(spec|fixture)\.ts$/;
-
-function filesIn(path) {
-  if (!existsSync(path)) return [];
-  if (!statSync(path).isDirectory()) return [path];
-  return readdirSync(path).flatMap((name) => (SKIPPED.test(name) ? [] : filesIn(join(path, name))));
-}
-
-function digestOf(paths) {
-  const hash = createHash('sha256');
-  for (const file of paths.flatMap(filesIn)) hash.update(`\0${file}\0`).update(readFileSync(file));
-  return hash.digest('hex');
-}
 
 const isChecked = !process.argv.includes('--noCheck');
 // A checked build needs more packages than `npm run demo` installs, such as Prettier.
@@ -59,6 +33,7 @@ if (!existsSync(TSC) || (isChecked && !existsSync('node_modules/prettier'))) {
 
 // The inputs are read first, so that an edit during the build makes it stale.
 const inputs = digestOf(INPUTS);
+const libs = digestOf(['libs']);
 if (isChecked || !existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== inputs + digestOf(OUTPUTS)) {
   // tsc would keep the output of a deleted source file.
   for (const path of OUTPUTS) rmSync(path, { recursive: true, force: true });
@@ -71,6 +46,7 @@ if (isChecked || !existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== inputs + 
   mkdirSync(dirname(STAMP), { recursive: true });
   writeFileSync(STAMP, inputs + digestOf(OUTPUTS));
 }
+writeFileSync(LIBS_STAMP, libs + digestOfCompiledLibs());
 
 // The examples import `orchd` by name, and npm does not link a package to itself.
 const self = join(root, 'node_modules/orchd');
