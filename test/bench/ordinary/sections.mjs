@@ -95,7 +95,7 @@ export function sectionsOf(all, turns) {
     },
     {
       title: 'Prefetching',
-      about: `One worker runs a backlog on PostgreSQL, in ${turns} turns of ${LOADS.prefetch.sliceMs} ms. The turns are longer because a library that claims ahead can start one with up to 128 jobs in its buffer. orchd keeps its finished jobs, whereas graphile-worker deletes them.`,
+      about: `One worker runs a backlog on PostgreSQL, in ${turns} turns of ${LOADS.prefetch.sliceMs} ms. The turns are longer because a library that claims ahead can start one with up to 128 jobs in its buffer. They are separate from the shorter turns of "one job at a time" above, so the ratio to graphile-worker can differ between the tables. orchd keeps its finished jobs, whereas graphile-worker deletes them.`,
       columns: columns('library', 'orchd', 'rival'),
       rows: prefetchRows,
     },
