@@ -26,13 +26,13 @@ async function open(options: TestQueueOptions = {}) {
   }
   const { subscribers } = await guide.block<Sample>(0, { orchd });
   queue = await createTestQueue({ handlers: subscribers.map((job) => job.handler(handle)), maxAttempts: 2, log, ...options });
-  const { onOrderPaid } = await guide.block<Sample>(0, { orchd }, { queue });
+  const sample = await guide.block<Sample>(0, { orchd }, { queue });
   async function takeRuns(afterMs = 0): Promise<string[]> {
     await queue.drain();
     await queue.advance(afterMs);
     return runs.splice(0).sort();
   }
-  return { onOrderPaid, takeRuns };
+  return { ...sample, takeRuns };
 }
 
 it('runs each subscriber once, whether the repeat arrives at once, during a backoff or after a job is dead', async () => {
@@ -48,6 +48,20 @@ it('runs each subscriber once, whether the repeat arrives at once, during a back
   await expect(onOrderPaid({ ...EVENT, order: 4712 })).rejects.toMatchObject({ code: 'conflict' });
   await onOrderPaid({ ...EVENT, id: 'evt_2' });
   expect(await takeRuns()).toHaveLength(3);
+});
+
+it('reaches only a new subscriber with a repeat, even if a finished job was removed', async () => {
+  const { subscribers, onOrderPaid, takeRuns } = await open();
+  subscribers[0] = orchd.defineJob(subscribers[0]!.type, { removeOnDone: true });
+  const [added] = subscribers.splice(1, 1);
+  await onOrderPaid(EVENT);
+  expect(await takeRuns(HOUR_MS)).toEqual(['crm.update', 'crm.update', 'receipt.send']);
+
+  subscribers.push(added!);
+  await expect(onOrderPaid({ ...EVENT, order: 4712 })).rejects.toMatchObject({ code: 'conflict' });
+  expect(await takeRuns(HOUR_MS)).toEqual([]);
+  await onOrderPaid(EVENT);
+  expect(await takeRuns(HOUR_MS)).toEqual(['stock.reserve']);
 });
 
 it.each<[string, TestQueueOptions, number]>([

@@ -15,7 +15,7 @@ let id: string;
 beforeEach(async () => {
   calls = [];
   const importRow = (row: string) => new Promise<void>((finish) => calls.push({ row, finish }));
-  const { handler } = await SECTION.block<{ handler: orchd.HandlerDefinition }>(0, { orchd }, { importRow });
+  const { handler } = await SECTION.block<{ handler: ReturnType<orchd.JobDefinition<string[]>['handler']> }>(0, { orchd }, { importRow });
   const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
   queue = await createTestQueue({ handlers: [handler], log });
   ({ id } = await queue.enqueue({ type: 'rows.import', payload: ROWS }));

@@ -187,39 +187,3 @@ describeRedis("an application with BullMQ's defaults", () => {
     expect(await outcomes).toMatchObject([{ reason: { code: 'storage_unavailable' } }, { status: 'fulfilled' }]);
   });
 });
-
-describe('an event with several consumers', () => {
-  type Publish = (queue: orchd.QueueService, eventId: string, event: number, consumers: unknown[]) => Promise<unknown>;
-  const guide = new Guide('guides/enqueueing.md').section('One event, several consumers');
-  const earlier = [orchd.defineJob('receipt', { removeOnDone: true }), orchd.defineJob('webhook', { maxAttempts: 2 })];
-  const all = [...earlier, orchd.defineJob('ledger')];
-
-  async function afterFirstDelivery() {
-    const { publish } = await guide.block<{ publish: Publish }>(0, {});
-    const runs: string[] = [];
-    function consume({ type }: orchd.Job): void {
-      runs.push(type);
-      if (type === 'webhook') throw new Error('unreachable');
-    }
-    const queue = await open(all.map((each) => each.handler(consume)));
-    async function deliver(eventId: string, event: number, consumers: unknown[]) {
-      await publish(queue, eventId, event, consumers);
-      await queue.advance(HOUR_MS);
-      return runs.splice(0).sort();
-    }
-    expect(await deliver('first', 1, earlier)).toEqual(['receipt', 'webhook', 'webhook']);
-    return deliver;
-  }
-
-  it('reaches only new consumers when it is repeated', async () => {
-    const deliver = await afterFirstDelivery();
-    expect(await deliver('first', 1, all)).toEqual(['ledger']);
-    expect(await deliver('second', 1, all)).toEqual(['ledger', 'receipt', 'webhook', 'webhook']);
-  });
-
-  it('reaches no consumer when it is repeated with another payload', async () => {
-    const deliver = await afterFirstDelivery();
-    await expect(deliver('first', 2, all)).rejects.toMatchObject({ code: 'conflict' });
-    expect(await deliver('first', 1, earlier)).toEqual([]);
-  });
-});
