@@ -240,7 +240,7 @@ function empty({ address, stats, found }: PageData): TemplateResult {
 function searching({ order }: Address, { jobs: found, scanned_to: reached }: Found): TemplateResult {
   const checked = reached === undefined ? '' : `Checked the jobs added ${order === 'oldest' ? 'until' : 'since'} ${dateTime(reached)}.`;
   return html`<div class="searching">
-    <h2 role="status">Searching…</h2>
+    <h2><span role="status">Searching…</span></h2>
     <p>${checked} Found ${jobs(found.length)} so far. <a href=${linkTo({ view: 'jobs' })}>Stop and show all jobs</a></p>
   </div>`;
 }
