@@ -64,13 +64,24 @@ describe('a service with encryption keys', () => {
     await addJobs(first);
     await first.stop();
     const service = await launch(dataDir).ready();
-    expect(await service.call('GET', '/jobs/ready')).toMatchObject({ status: 409, body: { code: 'cannot_decrypt' } });
+    expect(await service.call('GET', '/jobs/ready')).toMatchObject({ status: 409, body: { code: 'conflict' } });
     const shown = await run(service, 'jobs', 'show', 'ready');
     expect(shown).toEqual({ code: 1, output: expect.stringContaining(`cannot be decrypted. It needs the key ${KEY_ID}`) as unknown });
     expect((await service.call<JobPageDto>('GET', '/jobs?excerpt=true')).body.jobs).toHaveLength(2);
     for (const path of ['/stats', '/errors', '/queues', '/metrics']) expect((await service.call('GET', path)).status).toBe(200);
     expect(await service.post('/jobs/ready/cancel')).toMatchObject({ status: 200, body: { payload: '[cannot be decrypted]' } });
     expect((await service.post('/jobs/dead/delete')).status).toBe(200);
+  });
+
+  it('reports the jobs that a bulk retry skips because their key is missing', async () => {
+    const dataDir = orchd.folder();
+    const first = await launch(dataDir, KEY).ready();
+    await addJobs(first);
+    await first.post('/jobs/dead/start-over', { payload: {} });
+    await first.stop();
+    const service = await launch(dataDir).ready();
+    expect((await service.call('GET', '/bulk/retry?all=true')).body).toMatchObject({ skipped: 1, skipped_by: [], missing_key: 1 });
+    expect((await run(service, 'jobs', 'retry', '--all', '--yes')).output).toContain('skipping 1 job: 1 whose encryption key is missing');
   });
 });
 

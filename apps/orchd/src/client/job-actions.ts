@@ -1,5 +1,5 @@
-import type { BulkQueryDto, BulkStepDto, JobDto, SkippedJobsDto } from '@orchd/api';
-import { addWarnings, asCounted, isCleaningUp, warningTexts, type BulkWarnings } from '@orchd/api/display';
+import type { BulkQueryDto, BulkStepDto, JobDto } from '@orchd/api';
+import { addWarnings, asCounted, isCleaningUp, skippedJobsOf, warningTexts, type BulkWarnings, type SkippedJobs } from '@orchd/api/display';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';
@@ -112,13 +112,13 @@ async function applyToAll(
   const query = { state: action.defaultState, ...selection, ...options };
   const bar = new ProgressBar();
   const plan = { count: 0, skipped: 0, as_of: 0 };
-  const reasons = new Map<string, SkippedJobsDto>();
+  const reasons = new Map<string, SkippedJobs>();
   const warnings: BulkWarnings = {};
   try {
     for await (const step of bulkSteps(service, 'GET', name, query)) {
       Object.assign(plan, { count: plan.count + step.count, skipped: plan.skipped + step.skipped, as_of: step.as_of });
       addWarnings(warnings, step);
-      for (const one of step.skipped_by ?? [])
+      for (const one of skippedJobsOf(step) ?? [])
         reasons.set(one.reason, { ...one, count: one.count + (reasons.get(one.reason)?.count ?? 0) });
       if (step.next_cursor !== null) bar.update(null, `counted ${counted(plan.count, 'job')} so far`);
     }

@@ -189,7 +189,7 @@ async function loadJob(id: string): Promise<OpenJob> {
 
 /** The job may have been deleted while it was open, its ID may be mistyped, or its key may be missing. */
 async function withoutDetails(id: string, error: unknown): Promise<UnreadableJob | string> {
-  if (error instanceof ApiError && error.code === 'cannot_decrypt') {
+  if (error instanceof ApiError && error.code === 'conflict') {
     const { exact } = await call<JobPageDto>('GET', 'jobs', { text: id, limit: 1, patience_ms: 1 });
     return { reason: error.message, listed: exact?.find((job) => job.id === id) };
   }

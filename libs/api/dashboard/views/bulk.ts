@@ -1,5 +1,5 @@
 import type { BulkStepDto, JobDto } from '@orchd/api';
-import { addWarnings, warningTexts, type BulkWarnings } from '@orchd/api/display';
+import { addWarnings, skippedJobsOf, warningTexts, type BulkWarnings } from '@orchd/api/display';
 import { ApiError, call, pathOf, type Query } from '../data/api.js';
 import { jobs } from '../components/format.js';
 import type { Verb } from '../components/states.js';
@@ -72,7 +72,9 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
     total += step.count;
     addWarnings(warnings, step);
     // In a rolling deploy, a step can reach a process of version 0.3.0, which reports no reasons.
-    const skippedBy = step.skipped_by ?? [{ reason: 'unknown', description: 'to which the action does not apply', count: step.skipped }];
+    const skippedBy = skippedJobsOf(step) ?? [
+      { reason: 'unknown', description: 'to which the action does not apply', count: step.skipped },
+    ];
     for (const { reason, description, count } of skippedBy) {
       addSkipped(skipped, description, count);
       if (count > 0) reasons.add(reason);

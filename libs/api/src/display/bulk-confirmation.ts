@@ -7,6 +7,17 @@ const MAX_LISTED_RUNS = 20;
 /** The fields of a dry run that the operator must see before confirming the action. */
 export type BulkWarnings = { -readonly [Field in 'parent_moved_on' | 'scheduled_runs']?: BulkStepDto[Field] };
 
+export interface SkippedJobs {
+  readonly reason: string;
+  readonly count: number;
+  readonly description: string;
+}
+
+/** Returns all skipped jobs of a step by reason, or undefined if the step reports no reasons. */
+export function skippedJobsOf({ skipped_by: skipped, missing_key: count }: BulkStepDto): readonly SkippedJobs[] | undefined {
+  return count ? [...(skipped ?? []), { reason: 'missing_key', count, description: 'whose encryption key is missing' }] : skipped;
+}
+
 /** Adds the warnings of one step of a dry run to `total`. */
 export function addWarnings(total: BulkWarnings, step: BulkWarnings): void {
   if (step.parent_moved_on) total.parent_moved_on = (total.parent_moved_on ?? 0) + step.parent_moved_on;

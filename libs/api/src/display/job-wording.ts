@@ -31,7 +31,6 @@ export const SKIP_DESCRIPTIONS: Readonly<Record<SkippedJobsDto['reason'], string
   not_due: 'not due yet',
   scheduled_run: 'planned by a schedule in code',
   parent_remains: 'whose parent remains',
-  missing_key: 'whose encryption key is missing',
   changed: 'that changed in the meantime',
 };
 

@@ -29,7 +29,6 @@ export const ERROR_STATUS: Readonly<Record<HttpErrorCode, number>> = {
   already_finished: 409,
   not_dead: 409,
   not_finished: 409,
-  cannot_decrypt: 409,
   payload_too_large: 413,
   uri_too_long: 414,
   unsupported_media_type: 415,
@@ -77,7 +76,7 @@ export interface ErrorAnswer {
 export function errorAnswer(error: unknown): ErrorAnswer {
   if (error instanceof HttpProblem) return answer(error.code, error.message, error.details.fields, error.details.headers);
   // The request is valid, so this is no 400. It is no 503 either, because repeating the request cannot help.
-  if (isUndecryptable(error)) return answer('cannot_decrypt', problemOf(error));
+  if (isUndecryptable(error)) return answer('conflict', problemOf(error));
   if (error instanceof InvalidArgumentError) {
     const field = snakeCase(error.field);
     const problem = problemOf(error).replace(/(?<=^cannot be combined with )\w+$/, snakeCase);

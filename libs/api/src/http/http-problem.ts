@@ -8,7 +8,6 @@ export type HttpErrorCode =
   | 'foreign_origin'
   | 'method_not_allowed'
   | 'request_timeout'
-  | 'cannot_decrypt'
   | 'payload_too_large'
   | 'uri_too_long'
   | 'unsupported_media_type'

@@ -51,7 +51,7 @@ function publicAnswer(error: OrchdError): ErrorAnswer {
   const { code, message } = error;
   // An adapter can bring a newer copy of orchd, which has more codes.
   if (!Object.hasOwn(ERROR_STATUS, code)) return answer('internal', 'internal error');
-  if (isUndecryptable(error)) return answer('cannot_decrypt', 'the job cannot be read');
+  if (isUndecryptable(error)) return answer('conflict', 'the job cannot be read');
   if (error instanceof JobFailedError) return answer(code, 'the job failed or was cancelled');
   if (error instanceof ResultTimeoutError) return answer(code, 'the job was accepted, but its result is not available yet');
   if (code === 'forbidden') return answer(code, 'the job queue does not allow this operation');

@@ -66,13 +66,11 @@ export class BulkController {
 }
 
 /** Converts the skipped jobs and the warnings, which `POST /jobs/retry` also reports. */
-export function toBulkDetails(report: Partial<BulkReport>): Pick<BulkStepDto, 'skipped_by'> & BulkWarnings {
-  return { skipped_by: toSkippedDtos(report.skippedBy), parent_moved_on: report.parentMovedOn, scheduled_runs: report.scheduledRuns };
-}
-
-function toSkippedDtos(skippedBy: BulkReport['skippedBy']): BulkStepDto['skipped_by'] {
-  const reasons = skippedBy && (Object.entries(skippedBy) as [SkipReason, number][]);
-  return reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] }));
+export function toBulkDetails(report: Partial<BulkReport>): Pick<BulkStepDto, 'skipped_by' | 'missing_key'> & BulkWarnings {
+  const { missing_key, ...others } = report.skippedBy ?? {};
+  const reasons = report.skippedBy && (Object.entries(others) as [SkipReason, number][]);
+  const skipped_by = reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] }));
+  return { skipped_by, missing_key, parent_moved_on: report.parentMovedOn, scheduled_runs: report.scheduledRuns };
 }
 
 function toStepDto({ count, skipped, asOf, nextCursor, cursorAtLimit, ...details }: BulkReport): BulkStepDto {

@@ -18,7 +18,7 @@ import { toAcceptedJobDto, toJobDto, toTimelineDto } from './job-responses.js';
 import { WaitReasons } from './wait-reasons.js';
 
 const NO_RULES: PayloadRules = { checks: new Map() };
-const NO_KEY = '`cannot_decrypt`: the service lacks the encryption key of the job.';
+const NO_KEY = '`conflict`: the service lacks the encryption key of the job.';
 const KEY_CONFLICT = 'The id or key was used before with a different body.';
 
 @ApiController('jobs', { tag: 'Jobs' })

@@ -72,7 +72,6 @@ export interface BulkOptions {
  * - `not_due`: it is old enough for `olderThanMs`, but is scheduled for later.
  * - `parent_remains`: it is old enough for `olderThanMs`, but is an open child of a parent that the action leaves.
  * - `scheduled_run`: it is an unstarted run of a declared schedule, and `keepScheduled` is set.
- * - `missing_key`: the action depends on saved values or signals that this process cannot decrypt.
  * - `changed`: it was changed or deleted while the action was running.
  *
  * `parent_acted` applies only if the parent has the option `steps` or has run `onCancel`, or if the child has saved a step. A bulk retry
@@ -92,7 +91,6 @@ export type SkipReason =
   | 'not_due'
   | 'parent_remains'
   | 'scheduled_run'
-  | 'missing_key'
   | 'changed';
 
 /** What a bulk action has done. */
@@ -101,8 +99,11 @@ export interface BulkReport {
   readonly count: number;
   /** How many matching jobs were left unchanged, for example because they had just started or must wait for a slot in their group. */
   readonly skipped: number;
-  /** How many of the skipped jobs were left for each reason. It is absent if no job was skipped. */
-  readonly skippedBy?: Readonly<Partial<Record<SkipReason, number>>>;
+  /**
+   * How many of the skipped jobs were left for each reason. It is absent if no job was skipped. `missing_key` counts the jobs for which the
+   * action depends on saved values or signals that this process cannot decrypt.
+   */
+  readonly skippedBy?: Readonly<Partial<Record<SkipReason | 'missing_key', number>>>;
   /**
    * For `retry`: how many of the jobs in `count` have a parent that is done, has been deleted or has continued after their failure. That
    * parent may have handled the failure, for example with a refund, so check this number in a dry run. It is absent if it would be zero.

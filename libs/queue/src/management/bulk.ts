@@ -18,6 +18,9 @@ import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, ty
 import { addWarning, logWarnings, type BulkWarning, type BulkWarnings } from './bulk-warnings.js';
 import { checkChoices, matchesFilter, splitFilter, type SplitFilter } from './job-filter.js';
 
+/** `SkipReason` cannot get another value, because that would break exhaustive switches. */
+type Skip = SkipReason | 'missing_key';
+
 const BULK_OPTIONS: OptionChecks<BulkOptions> = {
   dryRun: is.boolean,
   all: is.boolean,
@@ -80,7 +83,7 @@ export async function retryPage(
   const page = new BulkPage({ rules, context, query: {}, tests: [({ id }) => listed.has(id)] }, Infinity);
   await page.run(jobs);
   const { ids, failure } = page;
-  const skippedBy: Partial<Record<SkipReason, number>> = {};
+  const skippedBy: Partial<Record<Skip, number>> = {};
   for (const reason of page.skipped) skippedBy[reason] = (skippedBy[reason] ?? 0) + 1;
   // Programs that were written for version 0.5.0 do not read `skippedBy`.
   const undone = (skippedBy.started_over ?? 0) + (skippedBy.parent_acted ?? 0);
@@ -194,13 +197,13 @@ class BulkPage {
   /** The jobs that were changed, or would be changed in a dry run. */
   readonly ids: string[] = [];
   /** Has one reason for each of the page's own jobs that matches the filter and was left unchanged. */
-  skipped: readonly SkipReason[] = [];
+  skipped: readonly Skip[] = [];
   /** The last of the page's own jobs that has been dealt with, if the limit has stopped the page. */
   lastId: string | undefined;
   failure: PageOutcome['failure'];
   readonly #context: PageContext;
   readonly #visited = new Set<string>();
-  readonly #reasons = new Map<string, SkipReason>();
+  readonly #reasons = new Map<string, Skip>();
   readonly #warnings = new Map<string, BulkWarning>();
 
   /** @param limit how many jobs may be changed */
@@ -269,7 +272,7 @@ class BulkPage {
     const { rules, context } = this.plan;
     if (!context.states.includes(job.state) || !matchesFilter(job, this.plan)) return false;
     const isPendingRun = pendingRunOf(job, context.now) !== null;
-    let reason: SkipReason | null;
+    let reason: Skip | null;
     try {
       reason = isPendingRun && context.keepScheduled ? 'scheduled_run' : await rules.skipReason(job, this.#context);
       const warning = reason === null && (isPendingRun ? 'scheduledRuns' : await rules.warning?.(job, this.#context));

@@ -224,6 +224,9 @@ export abstract class StorageAdapter extends StorageCoordination {
    * started goes back to waiting for its open children (R28). Resolves with the job when that is durable. Rejects with `not_found` or
    * `not_dead`, and with `conflict` if the job was emptied (R27), or is cancelled and has a `cleanUp` (R41).
    */
+  redrive(id: string, options?: StatesOption): Promise<JobRecord>;
+  /** Retries a job in any state that allows it. This form can be passed to `map`. */
+  redrive(id: string): Promise<JobRecord>;
   redrive(id: string, options?: StatesOption): Promise<JobRecord> {
     return this.call(() => this.doRedrive(checkId('id', id), checkStates(options?.states)));
   }

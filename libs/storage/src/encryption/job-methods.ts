@@ -2,6 +2,7 @@
 import { checkAckBroadcast } from '../contract/ack-options.js';
 import { checkError, checkExtend, checkSave, checkSavedQuery, checkUpdate, fitsSavedValue, keptLogLines } from '../contract/arguments.js';
 import { LIMITS, type JobRecord, type Lease, type SavedValue, type StorageAdapter } from '../contract/index.js';
+import type { StatesOption } from '../contract/job-management.js';
 import { SAVED_PAGE_BYTES, startOfStep } from '../contract/saved-values.js';
 import { checkSignal } from '../contract/signals.js';
 import { checkText } from '../contract/value-checks.js';
@@ -120,7 +121,7 @@ export function jobMethods(adapter: StorageAdapter, cipher: Cipher, onPlainClaim
     get: (id) => adapter.get(id).then((job) => job && decrypt(job)),
     getByKey: (type, key) => adapter.getByKey(type, key).then((job) => job && decrypt(job)),
     cancel: (id, options) => adapter.cancel(id, options).then(decrypt),
-    redrive: (id, options) => adapter.redrive(id, options).then(decrypt),
+    redrive: (id, options?: StatesOption) => adapter.redrive(id, options).then(decrypt),
     forget: (id) => adapter.forget(id).then(decrypt),
     promote: (id) => adapter.promote(id).then(decrypt),
   };

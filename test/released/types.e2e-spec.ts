@@ -1,0 +1,30 @@
+// A program of the last release must still compile, even if it has an exhaustive switch.
+import { expect, it } from '@jest/globals';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describeWith } from '../harness/index.js';
+import { historyUpTo, LAST_RELEASE, readReleasedFile } from '../harness/releases.js';
+import { typeErrors } from '../harness/type-check.js';
+
+const REPORT = 'docs/api/report.api.md';
+
+/** Returns the members of each type that is a union of strings and of other named types. */
+function unionsIn(report: string): Record<string, string[]> {
+  const unions = report.matchAll(/^type (\w+) = ((?:'[^']*'|\w+)(?: \| (?:'[^']*'|\w+))+);$/gm);
+  return Object.fromEntries(Array.from(unions, ([, name, members]) => [name!, members!.split(' | ').sort()]));
+}
+
+describeWith([historyUpTo(LAST_RELEASE)], 'the public unions', () => {
+  it(`have the same members as in ${LAST_RELEASE}`, () => {
+    const released = unionsIn(readReleasedFile(LAST_RELEASE, REPORT));
+    expect(Object.keys(released)).toEqual(expect.arrayContaining(['HttpErrorCode', 'SkipReason']));
+    expect(unionsIn(readFileSync(join(import.meta.dirname, '../..', REPORT), 'utf8'))).toMatchObject(released);
+  });
+});
+
+it("a storage's redrive can be passed to map", () => {
+  const program = `
+    declare const storage: import('orchd').StorageAdapter;
+    export const retried = ['a', 'b'].map(storage.redrive.bind(storage));`;
+  expect(typeErrors(program)).toEqual([]);
+});
