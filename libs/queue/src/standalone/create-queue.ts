@@ -163,8 +163,8 @@ export class Queue extends QueueService {
    * serverless functions and cron jobs. It starts the workers if necessary, waits like {@link untilEmpty}, and meanwhile deletes the
    * finished jobs that have expired.
    *
-   * `isEmpty` is false if the time ran out or `close` was called first. It is also false if the remaining jobs have no handler in this
-   * process. The call then logs their types, and gives up after about three seconds.
+   * `isEmpty` is false if the time ran out, `close` was called first, or a job's encryption key is missing. It is also false if the remaining
+   * jobs have no handler in this process. The call then logs their types, and gives up after about three seconds.
    *
    * Rejects with `invalid_argument` for an invalid option, or if the queue has no workers. The queue is closed even if the call rejects.
    * Repeated calls return the same promise.

@@ -151,7 +151,7 @@ describe('closeWhenEmpty', () => {
     await enqueue([{ type: 'job', queue: 'other' }], { encryptionKeys: [oldKey] });
     await enqueue([{ type: 'job', id: 'a', payload: 'secret' }], { encryptionKeys: [newKey, oldKey] });
     const { isEmpty, ms } = await run(await open({ encryptionKeys: [oldKey] }));
-    expect([isEmpty, ms < 2000, job.mock.calls]).toEqual([true, true, []]);
+    expect([isEmpty, ms < 2000, job.mock.calls]).toEqual([false, true, []]);
     expect(warnings).toContainEqual(expect.stringContaining('key'));
     expect(await adapter.counts()).toMatchObject({ delayed: 1, dead: 0 });
   });

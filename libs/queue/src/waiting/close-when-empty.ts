@@ -2,7 +2,9 @@ import { hasCode, InvalidArgumentError } from '@orchd/storage/core';
 import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';
 import { defaultClock } from '../time/default-clock.js';
+import type { DeliveryEvents } from '../worker-pool/delivery-events.js';
 import type { UnservedJobs } from '../worker-pool/supervise/unserved-jobs.js';
+import { MISSING_KEY_TOPIC } from '../worker-pool/unreadable-jobs.js';
 import { EmptyWait, type WaitHost } from './until-empty.js';
 
 /** The options of `Queue.closeWhenEmpty`. */
@@ -15,6 +17,7 @@ export interface CloseWhenEmptyOptions {
 
 interface ServingPool {
   readonly queues: ReadonlyMap<string, unknown>;
+  readonly deliveryEvents: DeliveryEvents;
   start(): void;
   prune(): Promise<void>;
   unservedNow(): Promise<readonly UnservedJobs[]>;
@@ -33,6 +36,9 @@ export async function workUntilEmpty(
   const { timeoutMs, withinMs = 0 } = checkOptions('closeWhenEmpty', options, OPTION_CHECKS);
   if (timeoutMs === undefined) throw new InvalidArgumentError('timeoutMs', 'is required');
   if (!pool) throw new InvalidArgumentError('handlers', 'are required for closeWhenEmpty, and workers must not be 0');
+  // A job that cannot be decrypted is released with a delay, so the queue looks empty although work is left.
+  let lacksKey = false;
+  pool.deliveryEvents.subscribe((event) => (lacksKey ||= event.kind === 'warning' && event.topic === MISSING_KEY_TOPIC));
   pool.start();
 
   // The deadline has its own timer, because the wait checks its timeout only after the storage has answered.
@@ -41,7 +47,7 @@ export async function workUntilEmpty(
   const pruned = pool.prune();
   const wait = new EmptyWait(host, { queue: Array.from(pool.queues.keys()), withinMs }, () => pool.unservedNow());
   const emptied = wait.run().then(
-    () => true,
+    () => !lacksKey,
     (error: unknown) => {
       if (hasCode(error, 'not_finished')) log.warn(`closeWhenEmpty: ${error.message}`);
       else if (!hasCode(error, 'draining')) throw error;
