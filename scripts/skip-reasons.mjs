@@ -23,5 +23,5 @@ function reasonFor({ ancestorTitles, title }, file) {
   const missing = ancestorTitles.map((suite) => REQUIREMENT.exec(suite)?.[1]).find(Boolean);
   if (missing) return `The test needs ${missing}.`;
   if (KIT_CONDITIONS.test(title)) return 'The case of the conformance kit does not apply to the storage, such as a restart in memory.';
-  return `A condition in ${relative(root, file)} is not met, such as the operating system.`;
+  return `A condition in ${relative(root, file)} is not met, such as the operating system or an installed program.`;
 }

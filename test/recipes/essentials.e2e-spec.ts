@@ -108,3 +108,11 @@ it('a search finds the job that awaits a retry, with its error', async () => {
   await managing.section('Finding jobs').block(1, { orchd }, { queue, console: { log: print } });
   expect(print.mock.calls).toEqual([['retrying', expect.stringContaining('order 7 not found')]]);
 });
+
+it('a queue with its own retention does not stop the jobs of the default queue', async () => {
+  const createQueue = jest.fn(open);
+  await managing.section('Retention per queue').block(0, { orchd: { createQueue } }, { handlers: { mail: () => 'sent' } });
+  const queue = (await createQueue.mock.results[0]!.value) as TestQueue;
+  await queue.enqueue({ type: 'mail' });
+  expect(await queue.drain()).toMatchObject({ done: 1 });
+});

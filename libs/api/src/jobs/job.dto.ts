@@ -253,7 +253,7 @@ export interface RedrivenDto {
   readonly next_cursor: string | null;
   /** The skipped jobs by reason. It is absent if no job was skipped. */
   readonly skipped_by?: readonly SkippedJobsDto[];
-  /** How many further jobs were skipped, because the service lacks their encryption key. It is absent if there are none. */
+  /** How many jobs were skipped because the service lacks their encryption key, if any. `skipped_by` does not list them. */
   readonly missing_key?: number;
   /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
   readonly parent_moved_on?: number;
@@ -293,7 +293,7 @@ export interface BulkStepDto {
   readonly skipped: number;
   /** The skipped jobs by reason. It is absent if no job was skipped. */
   readonly skipped_by?: readonly SkippedJobsDto[];
-  /** How many further jobs were skipped, because the service lacks their encryption key. It is absent if there are none. */
+  /** How many jobs were skipped because the service lacks their encryption key, if any. `skipped_by` does not list them. */
   readonly missing_key?: number;
   /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
   readonly parent_moved_on?: number;
