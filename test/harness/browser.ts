@@ -26,7 +26,7 @@ export class BrowserFixture {
     this.#browser ??= await chromium.launch({ executablePath: BROWSER, chromiumSandbox: false });
     const page = await this.#browser.newPage({ viewport: { width: 1440, height: 900 }, ...options });
     // Playwright's default of 30 seconds is too short for a large page on a shared machine.
-    if (process.env.CI === 'true') page.setDefaultTimeout(120_000);
+    page.setDefaultTimeout(process.env.CI === 'true' ? 150_000 : 50_000);
     page.on('console', (message) => complaints.push(message.text()));
     page.on('pageerror', (error) => complaints.push(error.message));
     await page.goto(address);

@@ -6,9 +6,9 @@ export const REDIS: Need = command('redis-server');
 
 /**
  * The storage that a test gets unless it specifies one. It is Redis in Jest's `e2e-redis` project, and for any file with
- * `ORCHD_STORAGE=redis npm run test:e2e -- FILE`.
+ * `ORCHD_TEST_STORAGE=redis npm run test:e2e -- FILE`.
  */
-export const SUITE_STORAGE = 'suiteStorage' in globalThis || process.env.ORCHD_STORAGE === 'redis' ? 'redis' : 'wal';
+export const SUITE_STORAGE = 'suiteStorage' in globalThis || process.env.ORCHD_TEST_STORAGE === 'redis' ? 'redis' : 'wal';
 
 const LONGEST_PREFIX = 64;
 

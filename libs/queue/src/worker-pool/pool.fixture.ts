@@ -196,9 +196,12 @@ export async function turns(n = 3): Promise<void> {
   for (let i = 0; i < n; i++) await setImmediate();
 }
 
-/** Waits for a condition that does not depend on the manual clock, for at most a few seconds of real time. */
+/** This limit is below Jest's timeout, whose error would not describe the condition. */
+const WAIT_LIMIT_MS = process.env.CI === 'true' ? 150_000 : 50_000;
+
+/** Waits for a condition that does not depend on the manual clock. */
 export async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const deadline = performance.now() + 20_000;
+  const deadline = performance.now() + WAIT_LIMIT_MS;
   for (let turn = 0; !(await holds()); turn++) {
     if (performance.now() > deadline) throw new Error(`waited in vain for ${what}`);
     // A longer wait is for a thread or a process, which needs the CPU.

@@ -13,7 +13,7 @@ import { FaultyStorage } from '../pool.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
 
 /** This limit only guards against code that hangs. */
-const PATIENCE_MS = 100_000;
+const PATIENCE_MS = 150_000;
 const LOOK_MS = 2;
 
 /** A pool with real threads and processes. They cannot use a manual clock, so tests wait for events, however long that takes. */

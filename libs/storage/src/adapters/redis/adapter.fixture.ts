@@ -5,7 +5,7 @@ import { RedisServer } from './redis-server.fixture.js';
 import { TcpProxy } from './connection/tcp-proxy.fixture.js';
 
 /** The deadline is below Jest's timeout, which would hide the check's error. */
-const DEADLINE_MS = process.env.CI === 'true' ? 75_000 : 50_000;
+const DEADLINE_MS = process.env.CI === 'true' ? 150_000 : 50_000;
 const POLL_MS = 10;
 
 /** Retries a check until it passes. At the deadline, it throws the check's last error. */

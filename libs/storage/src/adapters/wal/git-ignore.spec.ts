@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,7 +39,10 @@ function plant(folder: string, ...names: string[]): void {
   for (const name of names) fs.writeFileSync(join(folder, name), 'planted');
 }
 
-describe('Git', () => {
+// Only CI requires Git, because a downloaded archive can be tested without it.
+const isSkipped = process.env.CI !== 'true' && spawnSync('git', ['--version']).status !== 0;
+
+(isSkipped ? describe.skip : describe)(isSkipped ? 'Git (needs git)' : 'Git', () => {
   it("sees the project's files in a new data directory, but none of orchd's", async () => {
     await storeJob();
     const names = [segmentName(9), spareName(9), brokenName(9, 4096), RECORDS_NAME, MIGRATED_NAME];
@@ -66,6 +69,12 @@ describe('Git', () => {
     await salvage(dir, join(root, 'salvaged'));
     expect(visibleToGit()).toEqual([]);
   });
+
+  it('sees the log if .gitignore cannot be written, which does not prevent a start', async () => {
+    jest.spyOn(fs.promises, 'writeFile').mockRejectedValue(new Error('EPERM'));
+    await storeJob();
+    expect(visibleToGit()).toContain(`data/${segmentName(1)}`);
+  });
 });
 
 describe('the .gitignore file', () => {
@@ -85,11 +94,5 @@ describe('the .gitignore file', () => {
     await expect(backup(dir, to, interrupt)).rejects.toThrow('interrupted');
     await backup(dir, to);
     for (const folder of [dir, to]) expect(fs.readFileSync(join(folder, '.gitignore'), 'utf8')).toBe('planted');
-  });
-
-  it('does not prevent a start if it cannot be written', async () => {
-    jest.spyOn(fs.promises, 'writeFile').mockRejectedValue(new Error('EPERM'));
-    await storeJob();
-    expect(visibleToGit()).toContain(`data/${segmentName(1)}`);
   });
 });
