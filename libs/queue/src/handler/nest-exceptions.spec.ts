@@ -37,6 +37,36 @@ it('keeps a rejected number in the first line of a plain object, which error fil
   expect(textOf({ status: 4000, reason: 'above 4000', value: 4000 })).toBe('threw {"status":4000,"reason":"above 4000"}');
 });
 
+it.each([
+  { error: { intent: { client_secret: 'pi_3_secret_x9' } } },
+  { errors: [{ accessToken: 'eyJ0.x9.sig' }] },
+  { user: { password: 'horseStaple' } },
+  { 'X-Api-Key': 'x9' },
+  { api_keys: ['sk-x9'] },
+  { token: 'horse-staple' },
+  { Authorization: 'Bearer x9' },
+  { 'set-cookie': ['sid=x9; Path=/'] },
+  { private_key: '-----BEGIN PRIVATE KEY-----\nx9' },
+])('hides the credential in the response %j, also from a sandbox', (response) => {
+  const thrown = new HttpException({ code: 'declined', ...response }, 402);
+  expect(textOf(thrown)).toMatch(/Response: {"code":"declined",.*"\[value\]"/);
+  expect(textOf(thrown) + JSON.stringify(serializeThrown(thrown, 1000))).not.toMatch(/x9|horse/);
+});
+
+it.each([
+  { errors: { password: 'needsDigit', apiKey: ['auth.unknown'] } },
+  { password: 'tooShort', refresh_token: 'EXPIRED_LONG_AGO', authorization: 'Token expired' },
+  { password: 'must have 8 characters', newPassword: '密码太短' },
+  { token: 'USDC', fromToken: 'stETH', max_tokens: '4096' },
+  { token_type: 'bearer', key: 'order-17', hasPassword: false, secret: '' },
+])('keeps the reason in the response %j', (response) => {
+  expect(textOf(new HttpException(response, 422))).toContain(`Response: ${JSON.stringify(response)}`);
+});
+
+it('keeps a token in the first line of a plain object, which error filters compare', () => {
+  expect(textOf({ token: 'page-17' })).toBe('threw {"token":"page-17"}');
+});
+
 it('keeps the message if the response cannot be serialized', () => {
   const response: Record<string, unknown> = {};
   response.self = response;

@@ -2,6 +2,7 @@ import { isNativeError } from 'node:util/types';
 import { stringify } from '../job/json-text.js';
 import { isConnection, isRequestOptions, isResponse, responseData } from '../job/library-objects.js';
 import { HIDDEN, withoutValues } from '../logging/error-values.js';
+import { withoutSecret } from './response-secrets.js';
 
 /** Validators report a rejected value under these names, and may quote it in their messages too. */
 const REJECTED_NAMES = ['value', 'input', 'received', 'rejectedValue', '_value'];
@@ -18,16 +19,17 @@ const MAX_VALUES = 1000;
  * Returns the JSON of a thrown value that has no message, without requests and rejected input. What remains is the reason, such as a status, a
  * code or the constraints of a field. Throws for a cycle, like `JSON.stringify`.
  *
- * @param hidesNumbers whether a rejected number is also hidden where a message quotes it. It is off for the first line of an error,
- * because existing error filters contain such numbers.
+ * @param isResponseLine also hides credentials, and a rejected number that a message quotes. The first line of an error keeps both,
+ * because existing error filters contain them.
  */
-export function thrownJson(thrown: object, hidesNumbers = false): string | undefined {
+export function thrownJson(thrown: object, isResponseLine = false): string | undefined {
   const rejected: string[] = [];
+  const locations = new Map<unknown, readonly [holder: string, name: string]>();
   let values = 0;
   const json = stringify(thrown, function (this: Record<string, unknown>, name, value: unknown) {
     if (++values > MAX_VALUES) return undefined;
     if (REJECTED_NAMES.includes(name)) {
-      const text = hidesNumbers && typeof value === 'number' ? String(value) : value;
+      const text = isResponseLine && typeof value === 'number' ? String(value) : value;
       if (typeof text === 'string' && text.length >= MIN_HIDDEN_LENGTH) rejected.push(text);
       return undefined;
     }
@@ -37,7 +39,12 @@ export function thrownJson(thrown: object, hidesNumbers = false): string | undef
     if (name !== '' && isNativeError(original)) return reasonOf(original);
     if (isResponse(original)) return responseData(original);
     if (isConnection(original) || isRequestOptions(value)) return undefined;
-    return typeof value === 'string' ? withoutValues(value) : value;
+    // The items of an array count as values of the array's field.
+    const outer = locations.get(this) ?? ['', ''];
+    const location = Array.isArray(this) ? outer : ([outer[1], name] as const);
+    if (typeof value === 'string') return withoutValues(isResponseLine ? withoutSecret(...location, value) : value);
+    locations.set(value, location);
+    return value;
   }) as string | undefined;
   // A value that a message quotes is escaped in the same way.
   return json && rejected.reduce((text, value) => text.replaceAll(stringify(value).slice(1, -1), HIDDEN), json);

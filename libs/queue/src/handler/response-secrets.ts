@@ -1,0 +1,26 @@
+import { HIDDEN } from '../logging/error-values.js';
+
+/** Only the end of a name counts, because `token_type` and `passwordPolicy` hold no credential. */
+const SECRET_NAME =
+  /(secret|passw(or)?d|passphrase|pwd|token|jwt|authorization|cookie|credential|(api|access|private|secret|signing)[-_ ]?key)s?([-_]?(hash|confirmation))?$/i;
+/** Matches one word, an authorization header, a list of cookies or a PEM key. Chinese has no spaces, so uncased letters indicate a sentence. */
+const SECRET_VALUE = /^((bearer|basic|token|bot) )?[^\s\p{Lo}]+$|^[^\s=]+=[^\s;]*;|^-----BEGIN /iu;
+/** A code consists of words, whereas a generated credential has digits or is longer. */
+const CODE = /^[\p{L}._:! -]{1,48}$/u;
+/** An object with such a name maps fields to their problems. */
+const PROBLEM_HOLDER = /errors|messages?|constraints|validation|violations|issues|problems|reasons/i;
+const PROBLEM_WORD =
+  /required|missing|empty|blank|invalid|incorrect|wrong|mismatch|malformed|expired|revoked|weak|^too.?(short|long)|^not[_A-Z]*(found|set|configured)/i;
+/** A token can also be a currency, and `max_tokens` is an amount. */
+const SYMBOL_OR_AMOUNT = /^([a-z]{0,3}\d?[A-Z]{2,6}(\.e)?|[a-z]{2,4}|\d{1,5})$/;
+
+/**
+ * Hides the value of a response's field if it looks like a credential. A code that describes the field's problem is kept.
+ *
+ * @param holder the name of the object that has the field
+ */
+export function withoutSecret(holder: string, name: string, value: string): string {
+  if (!SECRET_NAME.test(name) || !SECRET_VALUE.test(value)) return value;
+  const isCode = CODE.test(value) && (PROBLEM_HOLDER.test(holder) || PROBLEM_WORD.test(value));
+  return isCode || (/tokens?$/i.test(name) && SYMBOL_OR_AMOUNT.test(value)) ? value : HIDDEN;
+}
