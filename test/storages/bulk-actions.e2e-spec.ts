@@ -53,6 +53,55 @@ class Round {
   }
 }
 
+/** `block` fills a group with a job that awaits its retry, and with jobs that wait for its slot. `started` lists those that have run. */
+async function openWithGroups(settings: StorageSettings) {
+  const started: string[] = [];
+  const blocker = { backoff: { delayMs: HOUR_MS }, handle: () => Promise.reject(new Error('declined')) };
+  const queue = await open({ ...settings, workers: WORKERS, handlers: { blocker, order: ({ id }) => started.push(id) } });
+  async function block(key: string, waiting: number): Promise<string[]> {
+    const ids = Array.from({ length: waiting + 1 }, (_, i) => `${key}-${1000 + i}`);
+    await queue.enqueueMany(ids.map((id, i) => ({ id, type: i === 0 ? 'blocker' : 'order', group: { key, limit: 1 } })));
+    await eventually('a retry', async () => (await queue.get(ids[0]!))?.state === 'delayed');
+    return ids;
+  }
+  return { queue, started, block };
+}
+
+describe('cancelling the delayed jobs of a blocked group', () => {
+  it('takes the lowest ids under a limit', async () => {
+    const { queue, started, block } = await openWithGroups({ storage: 'memory' });
+    const ids = await block('acme', 4);
+    expect(await queue.bulk('cancel', { states: ['delayed'] }, { limit: 3 })).toMatchObject({ count: 3, cursorAtLimit: ids[2] });
+    await queue.untilEmpty();
+    expect(started).toEqual(ids.slice(3));
+  });
+
+  it('reaches its limit although the blocking job has changed', async () => {
+    const { queue, block } = await openWithGroups({ storage: 'memory' });
+    const ids = await block('acme', 4);
+    await queue.pause('default');
+    const { storage } = queue.internals;
+    const page = await storage.list({ state: 'delayed' });
+    await queue.runNow(ids[0]!);
+    jest.spyOn(storage, 'list').mockResolvedValueOnce(page);
+    expect(await queue.bulk('cancel', { states: ['delayed'] }, { limit: 3 })).toMatchObject({
+      count: 3,
+      skipped: 1,
+      cursorAtLimit: ids[3],
+    });
+  });
+
+  it('starts no job of a later page if the group is paused', async () => {
+    const { queue, started, block } = await openWithGroups({ storage: 'memory' });
+    await block('acme', 1100);
+    await queue.pauseGroup('default', 'acme');
+    expect(await queue.bulk('cancel', { group: 'acme', states: ['delayed'] })).toMatchObject({ count: 1101 });
+    await queue.resumeGroup('default', 'acme');
+    await queue.untilEmpty();
+    expect(started).toEqual([]);
+  });
+});
+
 function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings>): void {
   it('changes only the jobs that are still in the chosen states', async () => {
     const settings = await place();
@@ -124,6 +173,24 @@ function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings
     );
     expect(retried).toEqual(round.ids.slice(TAKEN, -TAKEN));
     await expectLedger(givenUp, 'cancelled');
+  });
+
+  it('starts no job of a blocked group, and no waiting parent', async () => {
+    const { queue, started, block } = await openWithGroups(await place());
+    for (const action of ['cancel', 'delete'] as const) {
+      for (const states of [['delayed'], ['delayed', 'ready']] as const) {
+        const key = `${action}-${states.length}`;
+        await block(key, 10);
+        // The first parent waits for a job that blocks a group, and the second one for a job behind it.
+        const group = { key: `${key}-children`, limit: 1 };
+        await queue.enqueue({ type: 'order', children: [{ type: 'blocker', group }] });
+        await queue.enqueue({ type: 'order', children: [{ type: 'order', group }] });
+        await eventually('two retries', async () => (await queue.search({ state: 'delayed', retrying: true })).jobs.length === 2);
+        expect(await queue.bulk(action, { states })).toMatchObject({ count: 15, skipped: 0 });
+      }
+    }
+    await queue.untilEmpty();
+    expect(started).toEqual([]);
   });
 }
 

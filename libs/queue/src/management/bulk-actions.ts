@@ -49,6 +49,8 @@ export interface ActionRules {
   readonly warning?: (job: JobRecord, context: PageContext) => Promise<BulkWarning | null>;
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
+  /** Whether a job must be changed after the rest of its page. `isRelative` is true if `first` has yielded the job. */
+  readonly goesLast?: (job: JobRecord, isRelative: boolean, context: ActionContext) => boolean;
   /** Whether a job can leave the chosen states between the check in `apply` and its change. */
   readonly isRacy?: (context: ActionContext) => boolean;
   /** Resolves with false if the job was not changed. */
@@ -97,6 +99,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
       return job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested);
     },
     first: parents,
+    goesLast: blocksGroup,
     isRacy: ({ host, states }) => states.length < UNFINISHED.length && !host.storage.capabilities.checksStates,
     apply: ({ id }, { host, states, children = false, force }) =>
       // If every unfinished state is chosen, the check would only cost a read.
@@ -106,6 +109,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
     skipReason: (job, context) => whyStillNeeded(job, context, () => true),
     first: parents,
+    goesLast: blocksGroup,
     apply: (job, { host, states }) => host.delete(job, states),
   },
 };
@@ -117,6 +121,12 @@ function isOpen({ state }: JobRecord): boolean {
 /** A parent would be woken by the loss of its last open child, and would run. */
 async function* parents(jobs: readonly JobRecord[], context: PageContext): AsyncGenerator<(JobRecord | null)[]> {
   yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.ancestry.parentOf(job)));
+}
+
+/** In a group with a limit of 1, a delayed job can hold the slot. Its loss would start the next job, which the action would then skip. */
+function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean, { states }: ActionContext): boolean {
+  if (states.includes('active') || (isParent && waitsFor === 'children')) return false;
+  return state === 'delayed' && group?.limit === 1 && waitsFor !== 'group';
 }
 
 /** A parent that is retried before its children would not wait for them. */

@@ -203,6 +203,8 @@ class BulkPage {
   failure: PageOutcome['failure'];
   readonly #context: PageContext;
   readonly #visited = new Set<string>();
+  /** The visited jobs that go last. They already count toward the limit. */
+  readonly #postponed: JobRecord[] = [];
   readonly #reasons = new Map<string, Skip>();
   readonly #warnings = new Map<string, BulkWarning>();
 
@@ -220,7 +222,7 @@ class BulkPage {
     try {
       const selected = await this.#select(matching);
       if (dryRun) for (const { id } of selected.slice(0, this.limit)) this.ids.push(id);
-      else await this.#change(selected, selected);
+      else await this.#changeAll(selected);
       const changed = new Set(this.ids);
       const unreached = selected.filter(({ id }) => !(dryRun ? changed : this.#visited).has(id));
       const notSkipped = new Set([...changed, ...unreached.map(({ id }) => id)]);
@@ -239,27 +241,47 @@ class BulkPage {
     }
   }
 
+  async #changeAll(selected: readonly JobRecord[]): Promise<void> {
+    // A postponed job that is skipped leaves room under the limit for another round.
+    while (!this.#isStopped) {
+      await this.#change(selected, selected, false);
+      if (this.failure !== undefined || this.#postponed.length === 0) return;
+      await this.#apply(this.#postponed.splice(0));
+    }
+  }
+
   /** @param jobs the selected jobs, and those through which further relatives are reached */
-  async #change(jobs: readonly JobRecord[], selected: readonly JobRecord[]): Promise<void> {
+  async #change(jobs: readonly JobRecord[], selected: readonly JobRecord[], areRelatives: boolean): Promise<void> {
     const { rules } = this.plan;
     for await (const found of rules.first?.(jobs, this.#context) ?? []) {
       const relatives = [...new Set(found)].filter((job) => job !== null).filter(({ id }) => !this.#visited.has(id));
-      if (relatives.length > 0) await this.#change(relatives, await this.#select(relatives));
+      if (relatives.length > 0) await this.#change(relatives, await this.#select(relatives), true);
       if (this.#isStopped) return;
     }
     const rest = selected.filter(({ id }) => !this.#visited.has(id));
     while (rest.length > 0 && !this.#isStopped) {
-      const next = rest.splice(0, this.limit - this.ids.length);
-      for (const { id } of next) this.#visited.add(id);
-      const { ids, unreadable, failure } = await applyToPage(rules, next, this.#context);
-      for (const id of unreadable) this.#reasons.set(id, 'missing_key');
-      this.ids.push(...ids);
-      this.failure = failure;
+      const next: JobRecord[] = [];
+      for (const job of rest.splice(0, this.#room)) {
+        this.#visited.add(job.id);
+        (rules.goesLast?.(job, areRelatives, this.#context) ? this.#postponed : next).push(job);
+      }
+      await this.#apply(next);
     }
   }
 
+  async #apply(jobs: readonly JobRecord[]): Promise<void> {
+    const { ids, unreadable, failure } = await applyToPage(this.plan.rules, jobs, this.#context);
+    for (const id of unreadable) this.#reasons.set(id, 'missing_key');
+    this.ids.push(...ids);
+    this.failure = failure;
+  }
+
+  get #room(): number {
+    return this.limit - this.ids.length - this.#postponed.length;
+  }
+
   get #isStopped(): boolean {
-    return this.failure !== undefined || this.ids.length === this.limit;
+    return this.failure !== undefined || this.#room === 0;
   }
 
   async #select(jobs: readonly JobRecord[]): Promise<JobRecord[]> {
