@@ -75,6 +75,39 @@ describe('a job of type http', () => {
     }
   });
 
+  it('sends a POST to the path with a slash only if a HEAD gets the same redirect to http', async () => {
+    const certificates = new Certificates();
+    try {
+      const [, cert, , key] = certificates.issue('IP:127.0.0.1');
+      const plain = await target((_, response) => response.end());
+      const secure = await target(
+        (_, response, { method, url }) => {
+          const redirect = (status: number, path: string) => response.writeHead(status, { location: `http://${plain.host}${path}` }).end();
+          if (url!.endsWith('/')) response.end();
+          else if (method === 'POST' || url === '/moved') redirect(url === '/found' ? 302 : 301, `${url}/`);
+          else if (url === '/login') redirect(301, '/sign-in');
+          else if (url === '/reset') response.destroy();
+          else if (url !== '/silent') response.end();
+        },
+        { cert: certificates.read(cert!), key: certificates.read(key!) },
+      );
+      const service = await orchd.start({
+        flags: ['--http-allow', `${secure.host},${plain.host}`],
+        env: { NODE_EXTRA_CA_CERTS: certificates.ca },
+      });
+      const requestsFor = async (path: string) => {
+        await run(service, { url: secure.url + path, headers: { Authorization: 'me' }, body: 'event' });
+        return [secure, plain].map(({ seen }) => seen.splice(0).map((request) => Object.values(request).filter(Boolean).join(' ')));
+      };
+      expect(await requestsFor('moved')).toEqual([['POST me event', 'HEAD me', 'POST me event'], []]);
+      expect(await requestsFor('found')).toEqual([['POST me event'], ['GET']]);
+      for (const path of ['handled', 'login', 'reset', 'silent'])
+        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me'], ['GET']]);
+    } finally {
+      certificates.remove();
+    }
+  });
+
   it('waits as long as Retry-After specifies, without using an attempt', async () => {
     const server = await target((n, response) => response.writeHead(n === 1 ? 503 : 200, { 'retry-after': '1' }).end());
     const service = await orchd.start({ flags: ['--http-allow', server.host] });

@@ -9,6 +9,8 @@ export interface OutboundRequest {
   readonly url: URL;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | null;
+  /** The time after which the caller aborts the request and its redirects. */
+  readonly timeoutMs?: number;
 }
 
 export interface OutboundResponse {
@@ -21,6 +23,7 @@ export interface OutboundResponse {
 
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const MAX_REDIRECTS = 5;
+const MAX_HEAD_MS = 5000;
 /** This much of a response is kept as the result of the job. */
 const BODY_BYTES = 16 * 1024;
 /** These headers are not forwarded to another origin. */
@@ -33,6 +36,7 @@ export async function sendRequest(
   signal: AbortSignal,
   onRedirect?: (description: string, method: string) => void,
 ): Promise<OutboundResponse> {
+  const deadline = performance.now() + (first.timeoutMs ?? Infinity);
   let request = first;
   for (let hop = 0; hop <= MAX_REDIRECTS; hop++) {
     assertAllowed(request.url, allowed);
@@ -42,20 +46,23 @@ export async function sendRequest(
       return { status, headers: message.headersDistinct, body: await readBodyStart(message) };
     }
     message.destroy();
-    const next = redirected(request, status, headers.location);
+    const location = status === 301 ? await secureLocation(request, headers.location, signal, deadline) : headers.location;
+    const next = redirected(request, status, location);
     onRedirect?.(redirectText(status, request, next), next.method);
     request = next;
   }
   throw new OutboundRefusal(`more than ${MAX_REDIRECTS} redirects`);
 }
 
-function exchange({ method, url, headers, body }: OutboundRequest, signal: AbortSignal): Promise<IncomingMessage> {
+function exchange({ method, url, headers, body }: OutboundRequest, signal: AbortSignal, idleMs?: number): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const send = url.protocol === 'https:' ? httpsRequest : httpRequest;
     const length: OutgoingHttpHeaders = body === null ? {} : { 'content-length': Buffer.byteLength(body) };
     // Connections are not pooled, because a reused one would skip the address check.
     const options = { method, headers: { ...headers, ...length }, signal, agent: false as const, lookup: guardedLookup as never };
-    send(url, options, resolve)
+    const outgoing = send(url, { ...options, timeout: idleMs }, resolve);
+    if (idleMs !== undefined) outgoing.once('timeout', () => outgoing.destroy());
+    outgoing
       .once('error', reject)
       .once('upgrade', ({ statusCode }, socket) => {
         socket.destroy();
@@ -65,6 +72,23 @@ function exchange({ method, url, headers, body }: OutboundRequest, signal: Abort
       .once('close', () => reject(new Error('the connection was closed without a response')))
       .end(body ?? undefined);
   });
+}
+
+/**
+ * Behind a proxy that terminates TLS, a web server adds a missing slash with a redirect to `http`. An application that has handled the POST
+ * can send the same redirect, but only the web server also sends it for a HEAD. Resolves with the `https` form of such a location.
+ */
+async function secureLocation(request: OutboundRequest, location: string, signal: AbortSignal, deadline: number): Promise<string> {
+  const { method, url } = request;
+  if (method !== 'POST' || url.protocol !== 'https:' || !URL.canParse(location)) return location;
+  const { protocol, hostname, pathname, search } = new URL(location);
+  if (protocol !== 'http:' || hostname !== url.hostname || pathname !== `${url.pathname}/` || search !== url.search) return location;
+  const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !/^content-/i.test(name)));
+  // An unanswered HEAD must not make the job time out, because its retry would repeat the POST.
+  const idleMs = Math.max(1, Math.min(MAX_HEAD_MS, (deadline - performance.now()) / 4));
+  const head = await exchange({ method: 'HEAD', url, headers, body: null }, signal, idleMs).catch(() => null);
+  head?.destroy();
+  return head?.statusCode === 301 && head.headers.location === location ? Object.assign(new URL(url), { pathname }).href : location;
 }
 
 /** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST, unless the endpoint has moved. */
