@@ -98,3 +98,20 @@ it('selects jobs by the whole first line of their error, with wildcards and exce
   expect(await retried('error=card … was …')).toEqual(['e4', 'e5']);
   expect(await retried('error=card … was …&except_error=card … was reported stolen')).toEqual(['e4']);
 });
+
+it('accepts the whole message of a Nest exception as a filter', async () => {
+  const storage = api.app.get(StorageAdapter);
+  const first = 'HttpException: Http Exception';
+  const whole = `${first}\nResponse: {"code":"down","detail":"${'x'.repeat(900)}"}`;
+  for (const message of [whole, `${first}\nResponse: {"code":"declined"}`, first, `no seat\n${whole}`]) {
+    const [job] = await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000 });
+    await storage.nack(job!, { code: 'failed', message }, { dead: true });
+  }
+  const idsFor = async (filter: Record<string, string>) =>
+    (await get<JobPageDto>(`/jobs?${new URLSearchParams({ state: 'dead', ...filter }).toString()}`)).jobs.map(({ id }) => id);
+  expect(await idsFor({ error: whole })).toEqual(['m1000']);
+  expect(await idsFor({ error: 'Http…\nResponse: …declined…' })).toEqual(['m1001']);
+  expect(await idsFor({ error: first })).toEqual(['m1000', 'm1001', 'm1002']);
+  expect(await idsFor({ except_error: whole })).toEqual(['m1003']);
+  expect(await idsFor({ text: whole })).toEqual(['m1000', 'm1003']);
+});

@@ -52,18 +52,21 @@ export class JobFilterQueryDto extends QueueAndTypeQueryDto {
    * Selects only jobs whose type, id or error contains this text, ignoring case. `…` is a wildcard. A job also matches if the text is one of
    * its keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
    */
-  @Satisfies((value) => isString(value) && value !== '' && value.length <= MAX_TEXT_LENGTH, {
+  @Satisfies((value) => isString(value) && value !== '' && value.length <= LIMITS.errorMessage, {
     type: 'string',
     minLength: 1,
-    maxLength: MAX_TEXT_LENGTH,
+    maxLength: LIMITS.errorMessage,
   })
   readonly text?: string;
 
-  /** Selects only jobs whose last error has exactly this first line, such as an `error` of `GET /errors`. `…` is a wildcard. */
-  @Length(0, MAX_TEXT_LENGTH)
+  /**
+   * Selects only jobs whose last error has exactly this first line, such as an `error` of `GET /errors`. `…` is a wildcard. If the value ends
+   * in a `Response:` line, that line must match too.
+   */
+  @Length(0, LIMITS.errorMessage)
   readonly error?: string;
 
-  /** Leaves out the jobs that this value would select as `error`. It can be repeated. */
+  /** Leaves out the jobs that this value would select as `error`, ignoring its `Response:` line. It can be repeated. */
   @Repeatable(MAX_EXCEPTIONS)
   readonly except_error?: readonly string[];
 

@@ -30,9 +30,12 @@ export interface JobFilter {
    * exactly one of its keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
    */
   readonly text?: string;
-  /** The first line of the last error of the job or its failing step, cut to 300 characters, equals this pattern. `…` is a wildcard. */
+  /**
+   * The first line of the last error of the job or its failing step, cut to 300 characters, equals this pattern. `…` is a wildcard. If the
+   * pattern ends in a `Response:` line, as the message of a Nest exception can, the error must match that line too.
+   */
   readonly error?: string;
-  /** That line equals none of these patterns. */
+  /** The first line of that error equals none of these patterns. A pattern's `Response:` line is ignored. */
   readonly exceptErrors?: readonly string[];
 }
 
@@ -46,6 +49,7 @@ export interface SplitFilter {
 
 /** The API groups errors by this many characters of their first line. */
 const ERROR_LENGTH = 300;
+const RESPONSE_LINE = /\nResponse: [^\n]*$/;
 const WAIT_REASONS = ['time', 'group', 'children', 'signal'];
 
 /** Throws `invalid_argument` for an unknown or invalid field. The storage validates its own part. */
@@ -121,14 +125,26 @@ function searchedText(job: JobRecord): string {
   return failure?.step === undefined ? own : `${own}\n${failure.step}\n${failure.error}`;
 }
 
-function errorTest(field: string, pattern: string): JobTest {
+/** A `Response:` line narrows `error` but not `exceptErrors`, so that both select fewer jobs in case of doubt. */
+function errorTest(field: 'error' | 'exceptErrors', pattern: string): JobTest {
   if (typeof pattern !== 'string') throw new InvalidArgumentError(field, 'must be a string');
-  // The line breaks anchor the pattern at both ends.
-  const parts = `\n${pattern}\n`.split('…');
+  const hasResponse = RESPONSE_LINE.test(pattern);
+  const matchesFirstLine = linesTest(hasResponse ? firstLine(pattern) : pattern);
+  const matchesMessage = hasResponse && field === 'error' ? linesTest(pattern) : () => true;
   return (job) => {
     const message = lastFailure(job)?.error ?? job.error?.message ?? '';
-    return containsInOrder(`\n${message.split('\n', 1)[0]!.slice(0, ERROR_LENGTH)}\n`, parts);
+    return matchesFirstLine(firstLine(message)) && matchesMessage(message);
   };
+}
+
+function firstLine(message: string): string {
+  return message.split('\n', 1)[0]!.slice(0, ERROR_LENGTH);
+}
+
+function linesTest(pattern: string): (text: string) => boolean {
+  // The line breaks anchor the pattern at both ends.
+  const parts = `\n${pattern}\n`.split('…');
+  return (text) => containsInOrder(`\n${text}\n`, parts);
 }
 
 function containsInOrder(text: string, parts: readonly string[]): boolean {
