@@ -42,6 +42,8 @@ it.each([
   { errors: [{ accessToken: 'eyJ0.x9.sig' }] },
   { user: { password: 'horseStaple' } },
   { 'X-Api-Key': 'x9' },
+  { tokens: { access: 'eyJ0.x9' } },
+  { errors: { secret: 'horseQwErTy' } },
   { api_keys: ['sk-x9'] },
   { token: 'horse-staple' },
   { Authorization: 'Bearer x9' },
@@ -57,6 +59,7 @@ it.each([
   { errors: { password: 'needsDigit', apiKey: ['auth.unknown'] } },
   { password: 'tooShort', refresh_token: 'EXPIRED_LONG_AGO', authorization: 'Token expired' },
   { password: 'must have 8 characters', newPassword: '密码太短' },
+  { authorization: 'declined', token: 'insufficient_scope', password: ['minLength'] },
   { token: 'USDC', fromToken: 'stETH', max_tokens: '4096' },
   { token_type: 'bearer', key: 'order-17', hasPassword: false, secret: '' },
 ])('keeps the reason in the response %j', (response) => {

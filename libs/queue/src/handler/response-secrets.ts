@@ -3,14 +3,16 @@ import { HIDDEN } from '../logging/error-values.js';
 /** Only the end of a name counts, because `token_type` and `passwordPolicy` hold no credential. */
 const SECRET_NAME =
   /(secret|passw(or)?d|passphrase|pwd|token|jwt|authorization|cookie|credential|(api|access|private|secret|signing)[-_ ]?key)s?([-_]?(hash|confirmation))?$/i;
+/** Below a secret name, these fields hold the credential itself, as in `tokens.access`. */
+const PART_NAME = /^(access|refresh|key)$/;
 /** Matches one word, an authorization header, a list of cookies or a PEM key. Chinese has no spaces, so uncased letters indicate a sentence. */
 const SECRET_VALUE = /^((bearer|basic|token|bot) )?[^\s\p{Lo}]+$|^[^\s=]+=[^\s;]*;|^-----BEGIN /iu;
-/** A code consists of words, whereas a generated credential has digits or is longer. */
-const CODE = /^[\p{L}._:! -]{1,48}$/u;
+/** A code consists of words, whereas a generated credential has digits, is longer or keeps changing its case. */
+const CODE = /^(?=[\p{L}._:! -]{1,48}$)(?!.*([a-z][A-Z]+){3})/u;
 /** An object with such a name maps fields to their problems. */
 const PROBLEM_HOLDER = /errors|messages?|constraints|validation|violations|issues|problems|reasons/i;
 const PROBLEM_WORD =
-  /required|missing|empty|blank|invalid|incorrect|wrong|mismatch|malformed|expired|revoked|weak|^too.?(short|long)|^not[_A-Z]*(found|set|configured)/i;
+  /required|missing|empty|blank|invalid|incorrect|wrong|mismatch|malformed|expired|revoked|weak|declined|denied|failed|rejected|insufficient|unknown|unauthorized|length|^too.?(short|long)|^not[_A-Z]*(found|set|configured)/i;
 /** A token can also be a currency, and `max_tokens` is an amount. */
 const SYMBOL_OR_AMOUNT = /^([a-z]{0,3}\d?[A-Z]{2,6}(\.e)?|[a-z]{2,4}|\d{1,5})$/;
 
@@ -20,7 +22,7 @@ const SYMBOL_OR_AMOUNT = /^([a-z]{0,3}\d?[A-Z]{2,6}(\.e)?|[a-z]{2,4}|\d{1,5})$/;
  * @param holder the name of the object that has the field
  */
 export function withoutSecret(holder: string, name: string, value: string): string {
-  if (!SECRET_NAME.test(name) || !SECRET_VALUE.test(value)) return value;
+  if (!SECRET_NAME.test(PART_NAME.test(name) ? holder : name) || !SECRET_VALUE.test(value)) return value;
   const isCode = CODE.test(value) && (PROBLEM_HOLDER.test(holder) || PROBLEM_WORD.test(value));
   return isCode || (/tokens?$/i.test(name) && SYMBOL_OR_AMOUNT.test(value)) ? value : HIDDEN;
 }
