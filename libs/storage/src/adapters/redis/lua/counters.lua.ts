@@ -1,6 +1,6 @@
 /**
  * Changes the sorted sets of delayed and finished jobs, and keeps their counters in the hash `counts`, which KEYS.md describes. A script
- * calls `change_set` at most once for each job and state, and then `flush_sets`.
+ * calls `change_set` and then `flush_sets`, which applies the additions to a set before the removals.
  *
  * Damaged counters must not stop a job, so their errors are ignored here. A reader notices the damage and rebuilds them.
  */

@@ -12,12 +12,22 @@ import { LEAVE_FINISHED } from './prune.lua.js';
 const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED, SIGNALS, REJECT_MIGRATED];
 
 /**
- * Builds a script from the functions of the table `actions`. Each action is written completely before the next one starts, because two
- * actions can concern the same job or group.
+ * Builds a script from the functions of the table `actions`. Consecutive actions on different jobs without a group or parent share their
+ * index writes. Any other action is written completely on its own, because it can read or change what its neighbors write.
  */
 function forEachAction(actions: string): string {
   return `
 local actions = {}
+-- The ids of the jobs that are waiting for shared index writes.
+local sharing = {}
+
+local function flush()
+  -- An action that runs on its own has already reconciled in commit.
+  if next(sharing) then reconcile() else flush_sets() end
+  flush_rule_sets()
+  if deletions_loaded then deletions_loaded.flush_deletions() end
+  sharing = {}
+end
 
 local function reply_with(job)
   local reply = job_reply(job.id)
@@ -31,7 +41,7 @@ end
 
 local function commit(job, fields)
   if #fields > 0 then write_job(job.key, fields) end
-  reconcile()
+  if not sharing[job.id] then reconcile() end
 end
 
 local function leave_queue(job)
@@ -68,11 +78,21 @@ local function mark_retry(job)
 end
 ${actions}
 local replies = {}
-for name in next_arg do
-  if reply_bytes_left <= 0 then break end
-  local job, args = read_job(next_arg()), next_list()
-  replies[#replies + 1] = job and actions[name](job, {}, args) or 'missing'
-end
+local is_complete, failure = pcall(function()
+  for name in next_arg do
+    if reply_bytes_left <= 0 then break end
+    local id, args = next_arg(), next_list()
+    if sharing[id] then flush() end
+    local job = read_job(id)
+    local is_alone = job and (job.limit or job.parent_at)
+    if not is_alone then sharing[id] = true elseif next(sharing) then flush() end
+    replies[#replies + 1] = job and actions[name](job, {}, args) or 'missing'
+    if is_alone then flush() end
+  end
+end)
+-- A damaged job must not leave the jobs before it out of their indexes.
+if next(sharing) then flush() end
+if not is_complete then error(failure, 0) end
 return replies
 `;
 }
@@ -102,7 +122,6 @@ end
 local function delete_finished(job)
   leave_finished(job)
   deletions().delete_job(job.id, job)
-  deletions().flush_deletions()
   if children_loaded then children_loaded.forget_parent(owner_of(job)) end
 end
 

@@ -13,13 +13,21 @@ const RULE_SET = `
 local function rule_set(state, queue) return NS .. 'kept:' .. state .. ':' .. queue end
 `;
 
-/** Removes a finished job from the set of its state, and from the set of its retention rule if it is in one. */
+/** Removes a finished job from the set of its state, and from the set of its retention rule if it is in one. The caller must flush both. */
 export const LEAVE_FINISHED = `${RULE_SET}
+local leaving_by_set = {}
 local function leave_finished(job)
   change_set(job.is, job.id, job.options)
-  flush_sets()
-  redis.call('ZREM', rule_set(job.is, ''), job.id)
-  if job.options then redis.call('ZREM', rule_set(job.is, job.options.queue), job.id) end
+  for _, queue in ipairs({ '', job.options and job.options.queue }) do
+    local set = rule_set(job.is, queue)
+    leaving_by_set[set] = leaving_by_set[set] or {}
+    table.insert(leaving_by_set[set], job.id)
+  end
+end
+
+local function flush_rule_sets()
+  for set, ids in pairs(leaving_by_set) do call_in_slices('ZREM', set, ids) end
+  leaving_by_set = {}
 end
 `;
 
