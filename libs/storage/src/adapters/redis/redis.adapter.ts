@@ -42,6 +42,7 @@ import { applyRecordChange, applyScheduleChange, findRecords, findSchedules, swe
 import { pauseGroup, refund } from './management/groups.lua.js';
 import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
+import { JobReader } from './management/job-reader.js';
 import { isPaused, pause } from './management/pause.lua.js';
 import { LastKnown, ReadCalls } from './management/read-calls.js';
 import { commandTimeout, DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
@@ -79,6 +80,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #memory: MemoryGauge;
   readonly #runner: ScriptRunner;
   readonly #reads: ReadCalls;
+  readonly #jobReader: JobReader;
   /** Limits concurrent listings, because their replies can be large and all other replies queue behind them. */
   readonly #largeReads: ReadCalls;
   readonly #enqueues: CommandBatcher<EnqueueCall, EnqueueReply>;
@@ -115,6 +117,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       options,
       warn,
       repair,
+      beforeCommand: () => this.#jobReader.flush(),
       onReady: () => this.#pending.wakeAll(),
       onControlPosition: (entry) => this.#notifier.setControlPosition(entry),
     });
@@ -138,6 +141,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     this.#timedReads = { run: (script, args) => this.#withReadTimeout(connections.run(script, args)) };
     const runner = (this.#runner = { run });
     this.#reads = new ReadCalls(runner);
+    this.#jobReader = new JobReader({ run: (script, args) => this.#withReadTimeout(run(script, args)) });
     const lists = new ConcurrencyLimiter(() => MAX_LISTINGS);
     this.#largeReads = new ReadCalls({ run: (script, args) => lists.run(() => connections.run(script, args)) });
     this.#counts = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.counts()));
@@ -346,7 +350,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doGet(id: string): Promise<JobRecord | null> {
-    return this.#outage.read(() => this.#withReadTimeout(this.#reads.getWithChildren(id)));
+    return this.#outage.read(() => this.#jobReader.get(id));
   }
 
   protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {

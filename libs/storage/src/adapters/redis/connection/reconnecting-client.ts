@@ -15,6 +15,7 @@ export interface ClientOptions {
   readonly random: () => number;
   /** Prepares a new connection before it is used. If it throws, the connection is closed and another one is attempted. */
   readonly prepare: (connection: Connection) => Promise<void>;
+  readonly beforeCommand?: () => void;
   readonly onReady?: () => void;
   /** Called once per outage, when the connection is lost or cannot be established. */
   readonly onLost?: (error: OrchdError) => void;
@@ -64,10 +65,12 @@ export class ReconnectingClient {
 
   /** Rejects immediately with `storage_unavailable` if there is no connection. */
   run(script: Script, args: readonly string[]): Promise<unknown> {
+    this.options.beforeCommand?.();
     return this.isReady ? this.#connection!.run(script, args) : this.#rejectCall();
   }
 
   call(command: string, ...args: readonly string[]): Promise<unknown> {
+    this.options.beforeCommand?.();
     return this.isReady ? this.#connection!.call(command, ...args) : this.#rejectCall();
   }
 

@@ -39,6 +39,8 @@ export interface ConnectionParts {
   readonly random: () => number;
   readonly held: HeldLeases;
   readonly warn: (message: string, details: object) => void;
+  /** Called before anything is sent on the connection for commands. */
+  readonly beforeCommand: () => void;
   /** Called when a connection is ready, so that waiting claims can poll again. */
   readonly onReady: () => void;
   /** Called when the indexes may be incomplete. */
@@ -89,6 +91,7 @@ export class RedisConnections {
       ...base,
       connector: connector('commands', timeoutMs),
       prepare: (connection) => this.#prepare(connection),
+      beforeCommand: parts.beforeCommand,
       onReady: () => {
         this.probe.hurry();
         void this.outage.probe();

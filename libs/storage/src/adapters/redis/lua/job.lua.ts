@@ -101,10 +101,10 @@ local function options_of(key, new)
   return known_options[text] or parse_options(text), string.sub(new, 1, space - 1)
 end
 
--- Returns the fields of the hash by name, plus id, key, options and origin.
-local function read_job(id)
+-- Returns the fields of the hash by name, plus id, key, options and origin. A caller that has already read the hash can pass it.
+local function read_job(id, hash)
   local key = JOB .. id
-  local hash = redis.call('HGETALL', key)
+  hash = hash or redis.call('HGETALL', key)
   if #hash == 0 then return nil end
   local job = { id = id, key = key }
   for at = 1, #hash, 2 do job[hash[at]] = hash[at + 1] end
@@ -149,8 +149,8 @@ local function pack_hash(hash)
 end
 
 -- Returns a JobReply (see record-codec.ts), or false if the job does not exist.
-local function job_reply(id, brief)
-  local hash = redis.call('HGETALL', JOB .. id)
+local function job_reply(id, brief, hash)
+  hash = hash or redis.call('HGETALL', JOB .. id)
   return #hash > 0 and { id, pack_hash(hash), read_external(id, hash, brief) }
 end
 `;

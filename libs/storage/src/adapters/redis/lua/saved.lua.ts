@@ -6,26 +6,38 @@ import { FIELDS, READ_JOB, REPLY_BUDGET } from './job.lua.js';
 import { NAMES } from './prelude.lua.js';
 
 /**
- * Reads one job and counts its children.
+ * Reads jobs and counts their children.
  *
- * - Arguments: the job id.
- * - Reads: the job, its open children and the tally of its finished children.
- * - Reply: nil, or the job and, if it has children, the numbers of open, done, dead and cancelled ones.
+ * - Arguments: the job ids.
+ * - Reads: each job, its open children and the tally of its finished children.
+ * - Reply: for each id, nil, an error, or the job and, if it has children, the numbers of open, done, dead and cancelled ones.
  */
 export const getWithChildren = script(
   'get-with-children',
   'read',
   [NAMES, FIELDS, READ_JOB, COMPOSED_KEYS],
   `
-local job = read_job(ARGV[1])
-if not job then return false end
-local open, tally = composed_key('open', owner_of(job)), composed_key('tally', owner_of(job))
-if redis.call('EXISTS', open, tally) == 0 then return { job_reply(job.id) } end
-local counts = { redis.call('ZCARD', open) }
-for _, score in ipairs({ ${OUTCOME_SCORES.done}, ${OUTCOME_SCORES.dead}, ${OUTCOME_SCORES.cancelled} }) do
-  counts[#counts + 1] = redis.call('ZCOUNT', tally, score, score)
+local function read(id)
+  local hash = redis.call('HGETALL', JOB .. id)
+  local job = read_job(id, hash)
+  if not job then return false end
+  local reply, owner = job_reply(id, false, hash), owner_of(job)
+  local open, tally = composed_key('open', owner), composed_key('tally', owner)
+  if redis.call('EXISTS', open, tally) == 0 then return { reply } end
+  local counts = { redis.call('ZCARD', open) }
+  for _, score in ipairs({ ${OUTCOME_SCORES.done}, ${OUTCOME_SCORES.dead}, ${OUTCOME_SCORES.cancelled} }) do
+    counts[#counts + 1] = redis.call('ZCOUNT', tally, score, score)
+  end
+  return { reply, counts }
 end
-return { job_reply(job.id), counts }
+
+local replies = {}
+for index, id in ipairs(ARGV) do
+  -- A damaged job fails only its own read.
+  local is_read, reply = pcall(read, id)
+  replies[index] = not is_read and { err = reply.err or reply } or reply
+end
+return replies
 `,
 );
 

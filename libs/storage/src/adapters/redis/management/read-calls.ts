@@ -3,7 +3,7 @@ import type { Backlog, Clock, JobCounts, JobFilters, JobPage, JobRecord, JobStat
 import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery } from '../../../contract/index.js';
 import type { CheckedSignalQuery, GroupHoldReason, GroupList, StoredSignal } from '../../../contract/index.js';
 import { startOfStep } from '../../../contract/saved-values.js';
-import { bareJobs, getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
+import { bareJobs, getByKey, saved } from '../lua/saved.lua.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { readSignals } from '../lua/signals.lua.js';
 import { decodeRecord, decodeSaved, nameRange, type JobReply } from '../schema/record-codec.js';
@@ -42,15 +42,6 @@ export class ReadCalls {
   async get(ids: readonly string[], brief = false): Promise<(JobRecord | null)[]> {
     const replies = (await this.runner.run(get, [brief ? '1' : '0', ...ids])) as (JobReply | null)[];
     return replies.map((reply) => reply && decodeRecord(reply));
-  }
-
-  async getWithChildren(id: string): Promise<JobRecord | null> {
-    const reply = (await this.runner.run(getWithChildren, [id])) as [JobReply, [number, number, number, number]?] | null;
-    if (reply === null) return null;
-    const [job, children] = reply;
-    if (children === undefined) return decodeRecord(job);
-    const [open, done, dead, cancelled] = children;
-    return { ...decodeRecord(job), children: { open, done, dead, cancelled } };
   }
 
   async getByKey(type: string, key: string): Promise<JobRecord | null> {

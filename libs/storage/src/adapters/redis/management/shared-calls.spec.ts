@@ -1,0 +1,81 @@
+import type { StorageAdapter } from '../../../contract/index.js';
+import { ManualClock } from '../../../testing/index.js';
+import { add, newJob, useRedis } from '../adapter.fixture.js';
+import { describeRedis } from '../redis-server.fixture.js';
+
+// With these settings, the adapter does not split a batch in two.
+const SYNCED = ['--appendonly', 'yes', '--appendfsync', 'always'];
+
+describeRedis('concurrent calls on Redis', () => {
+  const redis = useRedis('file', ...SYNCED);
+  let adapter: StorageAdapter;
+
+  beforeEach(async () => {
+    // Neither an index repair nor a timer may add commands.
+    await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
+    ({ adapter } = await redis.space.opened({ clock: new ManualClock() }));
+    // A call is repeated, and loses its position, if Redis does not have its script yet.
+    await Promise.all([adapter.get('missing'), adapter.deleteJob('missing'), adapter.counts()]);
+  });
+
+  const fill = async (length: number, payload = '{}') =>
+    (await adapter.enqueue(Array.from({ length }, () => newJob({ payload })))).map(({ id }) => id);
+  const getAll = (ids: string[]) => Promise.all(ids.map(async (id) => (await adapter.get(id))?.id));
+  const damage = (id: string) => redis.server.do('set', redis.space.key(`j:${id}`), 'not a hash');
+
+  async function count(command: string, action: () => Promise<unknown>): Promise<number> {
+    await redis.server.do('config', 'resetstat');
+    await action();
+    return Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(String(await redis.server.do('info', 'commandstats')))?.[1]);
+  }
+
+  it('read up to 64 jobs in one script call, after two separate reads', async () => {
+    const ids = await fill(101);
+    expect(await count('evalsha', async () => expect(await getAll(['missing', ...ids])).toEqual([undefined, ...ids]))).toBe(4);
+  });
+
+  it('do not overtake an earlier get, even behind large jobs', async () => {
+    const ids = await fill(5, JSON.stringify('x'.repeat(400_000)));
+    const [found] = await Promise.all([getAll([...ids, 'new']), add(adapter, { id: 'new' }), adapter.deleteJob(ids[4]!)]);
+    expect(found).toEqual([...ids, undefined]);
+  });
+
+  it('finish their reads if the storage is closed at once', async () => {
+    const ids = await fill(5);
+    expect((await Promise.all([getAll(ids), adapter.close()]))[0]).toEqual(ids);
+  });
+
+  it('repeat their reads after a lost connection', async () => {
+    const ids = await fill(5);
+    const { adapter: reader, wire } = await redis.space.opened({ outageWaitMs: 60_000 });
+    const reads = Promise.all(ids.map((id) => reader.get(id)));
+    wire.cut();
+    wire.heal();
+    expect(await reads).toMatchObject(ids.map((id) => ({ id })));
+  });
+
+  it('fail only the get of a damaged job', async () => {
+    const id = await add(adapter);
+    await damage('bad');
+    const outcomes = await Promise.allSettled([getAll([id, id]), adapter.get('bad'), adapter.get(id)]);
+    expect(outcomes).toMatchObject([{}, { reason: { code: 'storage_unavailable' } }, { value: { id } }]);
+  });
+
+  it('share the index writes of jobs without a group or parent', async () => {
+    const ids = await fill(20);
+    expect(await count('zadd', () => Promise.all(ids.map((id) => adapter.cancel(id))))).toBe(1);
+    expect(await count('zrem', () => Promise.all(ids.map((id) => adapter.redrive(id))))).toBe(3);
+    expect(await count('hset', () => Promise.all(ids.map((id) => adapter.deleteJob(id))))).toBe(21);
+    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 0 });
+  });
+
+  it('index the jobs that were changed before a damaged one', async () => {
+    const id = await add(adapter);
+    await damage('bad');
+    const cancels = Promise.allSettled([adapter.cancel(id), adapter.cancel('bad')]);
+    // The count is sent before the failure can start an index repair.
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(await adapter.counts()).toMatchObject({ cancelled: 1 });
+    expect((await cancels)[1]).toMatchObject({ reason: { code: 'outcome_unknown' } });
+  });
+});
