@@ -1,4 +1,5 @@
 import pg from 'pg';
+import { parse as parseArray } from 'postgres-array';
 import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
 import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
@@ -16,7 +17,6 @@ const KEEP_ALIVE_MS = 30_000;
 const { BOOL, INT2, INT4, INT8, FLOAT8 } = pg.types.builtins;
 const INT4_ARRAY = 1007;
 const TEXT_ARRAY = 1009;
-const { arrayParser } = pg.types as unknown as { arrayParser: { create(text: string): { parse(): string[] } } };
 
 /** `pg.types` is global and belongs to the application, so orchd has its own parsers. Timestamps, epochs and counts are all safe integers. */
 const PARSERS = new Map<number, (text: string) => unknown>([
@@ -26,7 +26,8 @@ const PARSERS = new Map<number, (text: string) => unknown>([
   [INT8, Number],
   [FLOAT8, Number],
   [INT4_ARRAY, (text) => text.slice(1, -1).split(',').map(Number)],
-  [TEXT_ARRAY, (text) => (text === '{}' ? [] : arrayParser.create(text).parse())],
+  // The parser in `pg` copies one character at a time, which is slow for the stack traces in a job's log.
+  [TEXT_ARRAY, (text) => parseArray(text)],
 ]);
 const types: pg.CustomTypesConfig = { getTypeParser: parserOf };
 
