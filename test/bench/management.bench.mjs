@@ -1,45 +1,61 @@
 // npm run bench -- management [--quick] [--only bulk,search,payload]: measures bulk actions and searches on every storage and on BullMQ. Each
-// figure comes from one run, in its own process.
+// run has its own process. `--repeats` applies only to the bulk actions.
 import { startStorages, STORAGES } from './lib/storages.mjs';
 import { workFolder } from './lib/folders.mjs';
 import { shown } from './lib/format.mjs';
+import { inTurn } from './lib/in-turn.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
+import { median } from './lib/statistics.mjs';
 
-const ACTIONS = ['run', 'cancel', 'retry', 'delete'];
+const ACTIONS = ['run', 'retry', 'cancel', 'delete'];
+const SIDES = [...STORAGES, 'BullMQ'];
 const PARTS = { bulk, search, payload };
 
-const { quick, parts } = readOptions(Object.keys(PARTS));
+const { quick, parts, repeats } = readOptions(Object.keys(PARTS), { defaultRepeats: 3 });
 const work = workFolder();
 const report = new Report('management', 'Managing jobs', work);
 const storages = await startStorages(work);
 
+async function measure(name, measurement, jobs) {
+  process.stderr.write(`${measurement}: ${name}\n`);
+  const settings = await storages.empty(name === 'BullMQ' ? 'Redis' : name);
+  const side = name === 'BullMQ' ? 'bullmq' : 'orchd';
+  return runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs })], ['--expose-gc']);
+}
+
 /** Resolves with a name and a result for each storage and for BullMQ. */
 async function onEachSide(measurement, jobs) {
   const runs = [];
-  for (const name of [...STORAGES, 'BullMQ']) {
-    process.stderr.write(`${measurement}: ${name}\n`);
-    const settings = await storages.empty(name === 'BullMQ' ? 'Redis' : name);
-    const side = name === 'BullMQ' ? 'bullmq' : 'orchd';
-    runs.push([name, await runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs })], ['--expose-gc'])]);
-  }
+  for (const name of SIDES) runs.push([name, await measure(name, measurement, jobs)]);
   return runs;
 }
 
 async function bulk() {
-  const jobs = quick ? 2000 : 20_000;
-  const runs = await onEachSide('bulk', jobs);
-  const cell = (run) => (run ? `${shown(run.ms / 1000, 2)} s, ${shown(run.enqueueP99Ms, 0)} ms` : '');
+  const jobs = quick ? 2000 : 10_000;
+  const runs = await inTurn(repeats, Object.fromEntries(SIDES.map((name) => [name, () => measure(name, 'bulk', jobs)])));
+  const cell = (name, action) => {
+    if (!runs[name][0][action]) return '';
+    const [ms, p99Ms] = ['ms', 'enqueueP99Ms'].map((field) => median(runs[name].map((run) => run[action][field])));
+    return `${shown(ms / 1000, 2)} s, ${shown(p99Ms, 0)} ms`;
+  };
+  const ratio = (action) => {
+    if (!runs.BullMQ[0][action]) return '';
+    const ratios = runs.Redis.map((run, round) => run[action].ms / runs.BullMQ[round][action].ms);
+    return `${shown(median(ratios), 1)} [${shown(Math.min(...ratios), 1)}-${shown(Math.max(...ratios), 1)}]`;
+  };
   return {
     title: 'Bulk actions',
     about:
-      `Each action changes ${shown(jobs, 0)} jobs, while the same process enqueues a job into another queue every 5 ms. A cell has the ` +
-      "duration of the action, which for orchd includes counting first, and the p99 of those enqueues. Redis uses `appendfsync always`. BullMQ's " +
-      'nearest equivalents are `promoteJobs`, `retryJobs` and `clean`, which select only by queue and state. It has no cancelled state. ' +
-      'Each figure on this page comes from one run.',
-    columns: ['', 'run now', 'cancel', 'retry', 'delete'],
-    rows: runs.map(([name, run]) => [name, ...ACTIONS.map((action) => cell(run[action]))]),
+      `Each action changes the same ${shown(jobs, 0)} jobs, in the order of the columns. After "run now", a worker fails every job with a ` +
+      'stack trace of six frames, which the job keeps until it is deleted. During each action, the same process enqueues a job into ' +
+      'another queue every 5 ms.\n\nA cell has the duration of the action, which for orchd includes counting first, and the p99 of those ' +
+      `enqueues. Both are medians of ${repeats} rounds. The last row divides the duration on Redis by BullMQ's, and gives the median and ` +
+      "the range of the rounds.\n\nRedis uses `appendfsync always`. BullMQ's nearest equivalents are `promoteJobs`, `retryJobs` and " +
+      '`clean`, which select only by queue and state. BullMQ has no cancelled state, so it deletes the retried jobs while they wait.',
+    columns: ['', 'run now', 'retry', 'cancel', 'delete'],
+    rows: [...SIDES.map((name) => [name, ...ACTIONS.map((action) => cell(name, action))]), ['Redis / BullMQ', ...ACTIONS.map(ratio)]],
     runs,
   };
 }
@@ -49,7 +65,7 @@ async function search() {
   const runs = await onEachSide('search', jobs);
   return {
     title: 'A search by meta',
-    about: `One of ${shown(jobs, 0)} waiting jobs matches, and all of them are examined. BullMQ has no search, so the client reads pages of \`getJobs\`.`,
+    about: `One of ${shown(jobs, 0)} waiting jobs matches, and all of them are examined. BullMQ has no search, so the client reads pages of \`getJobs\`. Each search on this page is timed once.`,
     columns: ['', 'ms'],
     rows: runs.map(([name, { ms }]) => [name, shown(ms, 0)]),
     runs,

@@ -1,13 +1,48 @@
 // The same operations on orchd and on BullMQ. The actions run in order, and `count` resolves with the number of jobs that one has changed.
-import { HandlerRegistry, QueueService } from '@orchd/queue';
+import assert from 'node:assert/strict';
+import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
 import { createStorage } from '@orchd/storage';
 
 const PAGE = 1000;
+const WORKERS = 200;
+/** orchd stores at most six frames, so a longer trace would add work only for BullMQ. */
+const FRAMES = 6;
+const FRAME = '    at MailService.send (/srv/shop/dist/notifications/mail/mail.service.js:142:19)';
+
+/** The stack trace is fixed, because its size would otherwise depend on the library and on the path of the checkout. */
+function callProvider() {
+  const error = new Error('the provider is down');
+  error.stack = [String(error), ...Array(FRAMES).fill(FRAME)].join('\n');
+  throw error;
+}
 
 export async function orchd(settings) {
   const storage = await createStorage(settings);
   await storage.open();
   const queue = new QueueService(storage, new HandlerRegistry());
+
+  async function failAll(jobs) {
+    const registry = new HandlerRegistry();
+    const pool = new WorkerPool(storage, registry, { queues: { mail: { workers: WORKERS } } });
+    let started = 0;
+    await new Promise((resolve) => {
+      registry.register('mail', {
+        handle() {
+          if (++started === jobs) resolve();
+          callProvider();
+        },
+      });
+      pool.start();
+    });
+    await pool.stop();
+  }
+
+  async function assertStackTrace() {
+    const { jobs } = await queue.search({ meta: { order: '0' } });
+    const { log } = await queue.get(jobs[0].id);
+    assert.equal(log.join().match(/MailService/g)?.length, FRAMES, 'a job must keep its stack trace');
+  }
+
   const step = (action, state) => {
     let report;
     const run = async () => (report = await queue.bulk(action, { queue: 'mail', states: [state] }, { onProgress: () => undefined }));
@@ -15,11 +50,18 @@ export async function orchd(settings) {
   };
   return {
     add: (orders, delayMs, note) =>
-      queue.enqueueMany(orders.map((order) => ({ type: 'mail', queue: 'mail', payload: { order, note }, meta: { order }, delayMs }))),
+      queue.enqueueMany(
+        orders.map((order) => ({ type: 'mail', queue: 'mail', payload: { order, note }, meta: { order }, delayMs, maxAttempts: 1 })),
+      ),
     addOther: () => queue.enqueue({ type: 'other' }),
     find: async (order) => (await queue.search({ meta: { order } })).jobs.length,
     findByPayload: async (order) => (await queue.search({ payload: `order:${order}` })).jobs.length,
-    actions: () => [step('run', 'delayed'), step('cancel', 'ready'), step('retry', 'cancelled'), step('delete', 'ready')],
+    actions: (jobs) => [
+      step('run', 'delayed'),
+      { ...step('retry', 'dead'), prepare: () => failAll(jobs) },
+      step('cancel', 'ready'),
+      { ...step('delete', 'cancelled'), prepare: assertStackTrace },
+    ],
   };
 }
 
@@ -30,7 +72,7 @@ export async function bullmq({ redisUrl }) {
   await other.waitUntilReady();
 
   async function failAll(jobs) {
-    const worker = new Worker('mail', () => Promise.reject(new Error('refused')), { connection, concurrency: 200 });
+    const worker = new Worker('mail', async () => callProvider(), { connection, concurrency: WORKERS });
     let failed = 0;
     await new Promise((resolve) => worker.on('failed', () => ++failed === jobs && resolve()));
     await worker.close();
