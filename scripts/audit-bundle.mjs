@@ -4,14 +4,12 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root, run } from './run.mjs';
 
-const licences = readFileSync(join(root, 'dist/service/licences.txt'), 'utf8');
-const bundled = [...licences.matchAll(/^(\S+) (\d+\.\d+\.\d+\S*), /gm)];
-if (bundled.length === 0) throw new Error('licences.txt lists no packages, so its format may have changed');
+const { components } = JSON.parse(readFileSync(join(root, 'dist/service/bom.cdx.json'), 'utf8'));
 
 // Each package gets an alias, because the bundle can contain several versions of it.
 const dependencies = {};
 const packages = { '': { dependencies } };
-for (const [, name, version] of bundled) {
+for (const { name, version } of components) {
   dependencies[`${name}-${version}`] = `npm:${name}@${version}`;
   packages[`node_modules/${name}-${version}`] = { name, version };
 }

@@ -16,6 +16,7 @@ const INPUTS = [
   ...PROJECTS,
   'scripts',
   'docs/README.md',
+  'LICENSE',
   'package.json',
   'package-lock.json',
   'node_modules/.package-lock.json',

@@ -4,7 +4,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../run.mjs';
 import { bundleDashboard } from './dashboard.mjs';
-import { licencesOf } from './licences.mjs';
+import { describeBundle } from './licences.mjs';
 import { patch } from './patch.mjs';
 
 const APP = 'apps/orchd/dist/app';
@@ -88,5 +88,5 @@ export async function bundleService() {
   });
   nameOnlyRenamed(Object.keys(metafile.outputs).map((file) => join(root, file)));
   cpSync(join(root, 'apps/orchd/launch'), join(root, 'dist/service'), { recursive: true });
-  writeFileSync(join(root, 'dist/service/licences.txt'), licencesOf([...Object.keys(metafile.inputs), ...(await bundleDashboard())]));
+  describeBundle(join(root, 'dist/service'), [...Object.keys(metafile.inputs), ...(await bundleDashboard())]);
 }

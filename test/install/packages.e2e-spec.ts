@@ -86,12 +86,15 @@ describe('the package, installed from its tarball', () => {
     expect(own.optionalDependencies['fs-native-extensions']).toMatch(/^\d/);
   });
 
-  it('includes the license of each bundled package', () => {
+  it('includes the license of each bundled package, and lists it in the bill of materials', () => {
     const licences = readFileSync(join(app.orchd, 'dist/service/licences.txt'), 'utf8').split(`\n${'-'.repeat(80)}\n\n`);
     expect(licences.map((text) => text.split(' ')[0])).toEqual(expect.arrayContaining(['fastify', '@nestjs/core', 'ioredis', 'lit-html']));
-    // These packages ship no license text.
-    const named = licences.filter((text) => text.split('\n').length < 5);
-    expect(named.map((text) => text.replace(/ [0-9.]+, MIT\n$/, ''))).toEqual(['abstract-logging', 'pg-types', 'pgpass']);
+    expect(licences.filter((text) => !/warrant/i.test(text))).toEqual([]);
+    const { components } = JSON.parse(readFileSync(join(app.orchd, 'dist/service/bom.cdx.json'), 'utf8')) as {
+      components: { purl: string }[];
+    };
+    const listed = licences.map((text) => `pkg:npm/${text.split(',')[0]!.replace('@', '%40').replace(' ', '@')}`);
+    expect(components.map(({ purl }) => purl)).toEqual(listed);
   });
 
   it('runs an application on the WAL, across a restart', async () => {
