@@ -1,4 +1,4 @@
-// npm runs this after an install in a clone, and before and after `npm pack` and `npm publish`. An install from a Git URL does both:
+// npm runs this after an install in a clone, before and after `npm pack`, and before `npm publish`. For an install from a Git URL,
 // npm clones the repository, installs the dev dependencies there, and packs what this script has built.
 import { execSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
@@ -14,7 +14,12 @@ const hasTools = existsSync(join(root, 'node_modules/typescript-7'));
 
 const build = ['build', process.execPath, ['scripts/build.mjs', '--noCheck']];
 
-if (event === 'postpack') {
+if (event === 'prepublishOnly') {
+  console.error(
+    'Do not publish a clone, because its `file:` aliases break installs from a registry. Follow "Releasing" in CONTRIBUTING.md.',
+  );
+  process.exit(1);
+} else if (event === 'postpack') {
   restore();
 } else if (event === 'prepack' || isForGitUrl) {
   if (isForGitUrl && !hasTools) await undoGlobalInstall();

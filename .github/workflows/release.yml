@@ -1,45 +1,78 @@
-# Publishes the package when a tag such as v0.5.0 is pushed. It also commits the built files to the `release` branch, which npm can install
-# without building. No npm token is needed once the package's settings list this workflow as a trusted publisher. That setting requires a
-# first version to be published by hand.
+# Publishes the package when a tag such as v0.5.0 is pushed, as "Releasing" in CONTRIBUTING.md describes. It also commits the built files to
+# the `release` branch, which npm can install without building. The jobs that may write run no code of orchd or its dependencies.
 name: release
 on:
   push:
     tags: ['v*']
 concurrency: release
+permissions: {}
 
 jobs:
   test:
     uses: ./.github/workflows/full-tier.yml
     permissions: { contents: read }
 
-  publish:
+  pack:
     needs: test
     runs-on: ubuntu-latest
-    permissions:
-      contents: write # Pushes the release branch.
-      id-token: write # Proves to npm which workflow and commit the package comes from.
+    permissions: { contents: read }
     steps:
       - uses: actions/checkout@v6
-        with: { fetch-depth: 0 }
+        with: { persist-credentials: false }
       - uses: actions/setup-node@v6
-        with: { node-version: 24, registry-url: 'https://registry.npmjs.org' }
+        with: { node-version: 24 }
 
       - name: Compare the tag with the version
-        run: test "$GITHUB_REF_NAME" = "v$(npm pkg get version | tr -d '"')"
+        run: test "$GITHUB_REF_NAME" = "v$(node -p "require('./package.json').version")"
 
       - run: npm ci --ignore-scripts
 
       - name: Pack
         run: |
           npm pkg set repository.url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          npm pack --pack-destination "$RUNNER_TEMP"
-          tar -xzf "$RUNNER_TEMP"/orchd-*.tgz -C "$RUNNER_TEMP"
+          mkdir "$RUNNER_TEMP/tarballs"
+          npm pack --pack-destination "$RUNNER_TEMP/tarballs"
+          node scripts/registry-tarball.mjs "$RUNNER_TEMP"/tarballs/orchd-*.tgz "$RUNNER_TEMP/tarballs/registry"
 
-      - name: Publish
-        run: npm publish --provenance --access public "$RUNNER_TEMP"/orchd-*.tgz
+      - uses: actions/upload-artifact@v6
+        with: { name: tarballs, path: '${{ runner.temp }}/tarballs', if-no-files-found: error }
+
+  publish:
+    needs: pack
+    runs-on: ubuntu-latest
+    permissions:
+      id-token: write # Proves to npm which workflow and commit the package comes from.
+    steps:
+      - uses: actions/setup-node@v6
+        with: { node-version: 24 }
+      - uses: actions/download-artifact@v7
+        with: { name: tarballs, path: '${{ runner.temp }}/tarballs' }
+
+      - name: Publish, unless the version was published by hand
+        env: { NPM_CONFIG_PROVENANCE: 'true' }
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          case $version in *-*) tag=next ;; *) tag=latest ;; esac
+          if [ "$(npm view "orchd@$version" version 2>/dev/null)" = "$version" ]; then
+            echo "orchd@$version is already published."
+          else
+            npm publish --access public --tag "$tag" "$RUNNER_TEMP/tarballs/registry/orchd-$version.tgz"
+          fi
+
+  branch:
+    needs: publish
+    if: ${{ !contains(github.ref_name, '-') }} # The users of the branch must not get a release candidate.
+    runs-on: ubuntu-latest
+    permissions: { contents: write }
+    steps:
+      - uses: actions/checkout@v6
+        with: { fetch-depth: 0 }
+      - uses: actions/download-artifact@v7
+        with: { name: tarballs, path: '${{ runner.temp }}/tarballs' }
 
       - name: Add the package to the branch
         run: |
+          tar -xzf "$RUNNER_TEMP"/tarballs/orchd-*.tgz -C "$RUNNER_TEMP" package
           export GIT_INDEX_FILE="$RUNNER_TEMP/index"
           git --work-tree="$RUNNER_TEMP/package" add --all --force
           parent=$(git rev-parse --quiet --verify refs/remotes/origin/release || true)

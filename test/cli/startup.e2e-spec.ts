@@ -50,7 +50,7 @@ describe('--help and --version', () => {
     expect(help.stdout).toContain('--hb-timeout-ms <ms>');
     const version = orchd.launchBare({ flags: ['--version'] });
     expect(await version.exited).toEqual({ code: 0, signal: null });
-    expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
+    expect(version.stdout).toMatch(/^\d+\.\d+\.\d+(-\S+)?\n$/);
   });
 });
 

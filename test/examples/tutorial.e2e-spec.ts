@@ -7,7 +7,7 @@ import { eventually, ServiceFixture } from '../harness/index.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const TUTORIAL = readFileSync(join(ROOT, 'docs/getting-started/tutorial.md'), 'utf8');
-const [install, handler, start, ...steps] = Array.from(TUTORIAL.matchAll(/^```(\w+)\n(.*?)\n```$/gms), ([, language, code]) => ({
+const [handler, start, ...steps] = Array.from(TUTORIAL.matchAll(/^```(\w+)\n(.*?)\n```$/gms), ([, language, code]) => ({
   language: language!,
   code: code!,
 }));
@@ -16,8 +16,6 @@ const fixture = new ServiceFixture();
 
 /** Links the built package and its command where npm would put them. test/install covers the installation from a tarball. */
 function linkCommand(cwd: string): void {
-  const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
-  expect(install!.code).toContain(`orchd-${version}.tgz`);
   mkdirSync(join(cwd, 'node_modules/.bin'), { recursive: true });
   writeFileSync(join(cwd, 'package.json'), '{}');
   writeFileSync(join(cwd, 'orchd'), `#!/bin/sh\nexec "${process.execPath}" "${join(ROOT, 'dist/service/main.js')}" "$@"\n`, {

@@ -55,7 +55,7 @@ describe('npm install in an empty directory', () => {
   it.each(['tarball', 'git'])('is not even needed with npx: %s', async (source) => {
     const from = source === 'git' ? `git+file://${repository}#release` : release.tarball;
     expect(await run(install.emptyFolder(`npx-${source}`), 'npx', '--yes', `--package=${from}`, 'orchd', '--version')).toMatch(
-      /^\d+\.\d+\.\d+\n$/,
+      /^\d+\.\d+\.\d+(-\S+)?\n$/,
     );
   });
 });

@@ -12,65 +12,73 @@ const run = promisify(execFile);
 const WORKFLOW = join(import.meta.dirname, '../../.github/workflows/release.yml');
 
 interface Workflow {
-  readonly jobs: { readonly publish: { readonly steps: readonly { readonly name?: string; readonly run?: string }[] } };
+  readonly jobs: Record<string, { readonly steps?: readonly { readonly run?: string }[] }>;
 }
 
 export interface Release {
   readonly version: string;
+  /** The tarball of `npm pack`, which has the aliases. */
   readonly tarball: string;
-  /** What `npm publish` printed. */
+  /** What the workflow printed. */
   readonly published: string;
   readonly registryCalls: readonly string[];
 }
 
-/**
- * Runs the release workflow in a clone of `repository`, and pushes the `release` branch to it. `npm ci` is replaced by links to the installed
- * packages. `npm publish` is a dry run against an empty registry in this process.
- */
+/** Runs the release workflow for the version in `repository`. `npm publish` is a dry run against an empty registry in this process. */
 export async function rehearseRelease(folder: string, repository: string, env: NodeJS.ProcessEnv): Promise<Release> {
-  const clone = join(folder, 'clone');
-  const temp = join(folder, 'temp');
-  mkdirSync(temp);
-  await run('git', ['clone', '--quiet', repository, clone]);
-  linkWorkspace(clone);
-  const { version } = JSON.parse(readFileSync(join(clone, 'package.json'), 'utf8')) as { version: string };
-
   const registryCalls: string[] = [];
   const registry = createServer((request, response) => {
     registryCalls.push(`${request.method} ${request.url}`);
     response.writeHead(404, { 'content-type': 'application/json' }).end('{}');
   });
   await once(registry.listen(0, '127.0.0.1'), 'listening');
+  const local = { ...env, HOME: folder, npm_config_registry: `http://127.0.0.1:${(registry.address() as AddressInfo).port}/` };
+  try {
+    return { ...(await runWorkflow(folder, repository, local, { npm_config_dry_run: 'true' })), registryCalls };
+  } finally {
+    registry.close();
+  }
+}
 
+/**
+ * Runs the steps of all jobs for the latest commit of `repository`, and pushes the `release` branch to it. `npm ci` is replaced by links to
+ * the installed packages.
+ *
+ * @param publishing further variables for the step that publishes
+ */
+export async function runWorkflow(
+  folder: string,
+  repository: string,
+  env: NodeJS.ProcessEnv,
+  publishing: NodeJS.ProcessEnv = {},
+): Promise<Omit<Release, 'registryCalls'>> {
+  if (!env.npm_config_registry?.startsWith('http://127.0.0.1:')) throw new Error('a rehearsal may publish only to a registry on loopback');
+  const clone = join(folder, 'clone');
+  const temp = join(folder, 'temp');
+  mkdirSync(temp);
+  await run('git', ['clone', '--quiet', repository, clone]);
+  linkWorkspace(clone);
+  const { version } = JSON.parse(readFileSync(join(clone, 'package.json'), 'utf8')) as { version: string };
   const github = {
     GITHUB_REF_NAME: `v${version}`,
     GITHUB_REPOSITORY: 'example/orchd',
     GITHUB_SERVER_URL: 'https://git.example',
     RUNNER_TEMP: temp,
   };
-  const dryRun = {
-    npm_config_dry_run: 'true',
-    npm_config_registry: `http://127.0.0.1:${(registry.address() as AddressInfo).port}/`,
-  };
   let published = '';
-  try {
-    const { publish } = (parse(readFileSync(WORKFLOW, 'utf8')) as Workflow).jobs;
-    for (const { run: script } of publish.steps) {
-      if (script === undefined || script.startsWith('npm ci')) continue;
-      const isPublishing = script.includes('npm publish');
-      // GitHub also runs each step with `bash -e`.
-      const options = { cwd: clone, env: { ...env, ...github, ...(isPublishing && dryRun) }, maxBuffer: 1 << 26 };
-      const { stdout } = await run('bash', ['-e', '-c', script], options);
-      if (isPublishing) published = stdout;
-    }
-  } finally {
-    registry.close();
+  const { jobs } = parse(readFileSync(WORKFLOW, 'utf8')) as Workflow;
+  for (const { run: script } of Object.values(jobs).flatMap(({ steps = [] }) => steps)) {
+    if (script === undefined || script.startsWith('npm ci')) continue;
+    // The job that publishes has no checkout.
+    const [cwd, variables] = script.includes('npm publish') ? [temp, publishing] : [clone, {}];
+    // GitHub also runs each step with `bash -e`.
+    published += (await run('bash', ['-e', '-c', script], { cwd, env: { ...env, ...github, ...variables }, maxBuffer: 1 << 26 })).stdout;
   }
-  return { version, tarball: join(temp, `orchd-${version}.tgz`), published, registryCalls };
+  return { version, tarball: join(temp, `tarballs/orchd-${version}.tgz`), published };
 }
 
 /** Creates the node_modules that `npm ci` would create. */
-function linkWorkspace(clone: string): void {
+export function linkWorkspace(clone: string): void {
   linkPackages(clone);
   for (const name of readdirSync(join(clone, 'libs'))) symlinkSync(join(clone, 'libs', name), join(clone, 'node_modules/@orchd', name));
 }
