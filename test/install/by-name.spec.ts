@@ -121,7 +121,8 @@ describeWith([historyUpTo('0.11.0')], 'a project with the tarball of 0.11.0', ()
 
   it('installs a rebuilt tarball with the remedy of the manual', async () => {
     const cwd = writeProject(install.emptyFolder('rebuilt'));
-    await sh(cwd, `npm install '${tarball}'`);
+    // npm fails only if a further install has updated the links.
+    await sh(cwd, `cp '${tarball}' first.tgz && npm install ./first.tgz && npm install`);
     const reinstall = 'npm install ./rebuilt.tgz';
     await expect(sh(cwd, `gunzip <'${tarball}' | gzip -1 >rebuilt.tgz && ${reinstall}`)).rejects.toThrow(
       "Cannot destructure property 'package'",
