@@ -341,3 +341,20 @@ it('offers no retries for a failing type whose jobs are cancelled by cancelOnFai
   expect(problem).toMatchObject({ error: 'no stock', isUrgent: true, text: expect.stringContaining('if its clean-up succeeds') });
   expect(problem!.retrying).toBeUndefined();
 });
+
+it("reports the type whose long runs hold most of a late queue's workers", () => {
+  const run = (type: string, minutes: number, more = {}) =>
+    ({ queue: 'mail', type, started_at: NOW - minutes * MIN, ...more }) as ListedJobDto;
+  const late = facts({ queues: [queue({ ready: 90, active: 3, oldest_at: NOW - 3 * MIN })] });
+  const processes = [
+    { state: 'alive', queues: [] },
+    { id: 'lost', state: 'missing', last_heartbeat_at: 0 },
+  ] as unknown as ProcessDto[];
+  const textWith = (...active: ListedJobDto[]) =>
+    findProblems({ ...late, active, processes }).find(({ title }) => title === 'mail is falling behind')!.text;
+  expect(textWith(run('send', 2), run('sync', 50), run('sync', 40))).toMatch(
+    /2\sjobs of the type sync have been running for at least 40\smin\.$/,
+  );
+  expect(textWith(run('sync', 50), run('send', 0), run('send', 0))).not.toContain('running');
+  expect(textWith(run('sync', 50, { queue: 'other' }), run('sync', 50, { owner: 'lost' }))).not.toContain('running');
+});

@@ -1,11 +1,12 @@
 import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
+import type { ListedJobDto } from '../jobs/job.dto.js';
 import type { ErrorGroupDto, UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { maskText } from '../display/index.js';
 import { crashes, dying, failingTypes, fewDeaths, recoveredTypes } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment, roughly } from './format.js';
 import type { Facts, Problem } from './problem.js';
-import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
+import { isStranded, missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
 import { limitingRate } from './rate-limit.js';
 import { expiryNote, silentProblems } from './silent-problems.js';
 
@@ -165,10 +166,24 @@ function fallingBehind(counts: QueueDto, facts: Facts): Problem | null {
     rate
       ? `Jobs arrive faster than its rate limit of ${count(rate.jobs)} per ${duration(rate.per_ms)} allows.`
       : active === 0 && 'None is running.',
+    longRuns(counts, facts),
     emptyInMs !== null && `The backlog is shrinking, and will be gone in ${roughly(emptyInMs)} at this pace.`,
   ];
   const title = emptyInMs === null ? `${queue} is falling behind` : `${queue} has a backlog`;
   return { tone: 'waiting', title, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
+}
+
+/** A type without finished runs is never overdue, so its stuck jobs would look like a lack of workers. */
+function longRuns({ queue }: QueueDto, { now, active, processes }: Facts): string | null {
+  const running = active.filter((job) => job.queue === queue && !isStranded(job, processes));
+  const ageOf = ({ started_at: at }: ListedJobDto): number => now - (at ?? now);
+  const long = running.filter((job) => ageOf(job) > LATE_MS);
+  if (long.length * 2 <= running.length) return null;
+  const runsOf = new Map<string, number>();
+  for (const { type } of long) runsOf.set(type, (runsOf.get(type) ?? 0) + 1);
+  const [type, runs] = [...runsOf].sort((a, b) => b[1] - a[1])[0]!;
+  const shortestMs = Math.min(...long.filter((job) => job.type === type).map(ageOf));
+  return `${jobs(runs)} of the type ${type} ${runs === 1 ? 'has' : 'have'} been running for at least ${duration(shortestMs)}.`;
 }
 
 /** Returns null unless the backlog is known to be shrinking. */
