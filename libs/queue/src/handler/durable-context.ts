@@ -28,6 +28,9 @@ export interface WorkflowContext extends HandlerContext {
    * job's attempt instead.
    *
    * The step runs again if the process dies before the value is saved. {@link StepAttempt.complete} closes that gap on PostgreSQL.
+   *
+   * Open a transaction inside `run`, never around the step, as `@Transactional()` on the handler does. A later wait or error would roll
+   * the writes back, while the step stays saved.
    */
   step<T>(this: void, name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions): Promise<T>;
   /** This form lets a test's own context implement `step` without supporting Observables. */
@@ -97,7 +100,10 @@ export interface DefinedSignalWait {
 
 /** {@link WorkflowContext} as a definition's handler receives it. It has the same members, and infers more precise types for two of them. */
 export interface DefinedWorkflowContext extends WorkflowContext {
-  /** Runs a step like {@link WorkflowContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
+  /**
+   * Runs a step like {@link WorkflowContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. Open a transaction
+   * inside `run`, never around the step, because the step stays saved after a rollback.
+   */
   readonly step: (<T>(name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     WorkflowContext['step'];
   /** Enqueues children like {@link WorkflowContext.children}. With requests of several definitions, the results are a union. */
@@ -148,6 +154,7 @@ export interface DurableContext extends JobContext {
   step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
    * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.
+   * Commit your writes first, or pass `transaction`. Otherwise the cursor stays saved after a rollback, as under `@Transactional()`.
    *
    * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
    */
