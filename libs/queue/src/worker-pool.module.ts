@@ -67,6 +67,7 @@ function connectPool(
     hasStarted: () => pool.hasStarted === true,
     stopClaiming: () => pool.stopClaiming?.(),
   };
+  if (autoStart !== false) lifecycle.expectInit();
   // A copy must not claim jobs even if the application calls `start()` itself.
   return { onApplicationBootstrap: () => isCopyInSandbox(storage, registry) && pool.stopClaiming?.() };
 }

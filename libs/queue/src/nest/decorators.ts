@@ -67,7 +67,9 @@ function declareClass(target: Type, declared: JobHandlerMetadata): void {
   Injectable(Reflect.getOwnMetadata('scope:options', target) as InjectableOptions | undefined)(target);
   // A subclass with its own decorator does not inherit the types of its base class.
   const others = (Reflect.getOwnMetadata(JOB_HANDLER_METADATA, target) ?? []) as JobHandlerMetadata[];
-  Reflect.defineMetadata(JOB_HANDLER_METADATA, [declared, ...others.filter(({ type }) => type !== declared.type)], target);
+  const kept = others.filter(({ type }) => type !== declared.type);
+  const own: JobHandlerMetadata = kept.length < others.length ? { ...declared, replacesAnother: true } : declared;
+  Reflect.defineMetadata(JOB_HANDLER_METADATA, [own, ...kept], target);
 }
 
 function declareMethod(prototype: object, declared: JobHandlerMetadata): void {

@@ -1,17 +1,19 @@
 import { jest } from '@jest/globals';
-import { Inject, Injectable } from '@nestjs/common';
+import { Inject, Injectable, type Provider } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { StorageModule } from '@orchd/storage';
 import { EventEmitter, once } from 'node:events';
 import * as timers from '../real-timers.js';
 
 // The lifecycle is immune to fake timers, so the test calls its callbacks.
+let lastTimer: NodeJS.Timeout;
 const pending = new Map<number, () => void>();
 jest.unstable_mockModule('../real-timers.js', () => ({
   ...timers,
   setTimeout: (run: () => void, ms: number) => {
     pending.set(ms, run);
-    return timers.setTimeout(() => undefined, ms);
+    lastTimer = timers.setTimeout(() => undefined, ms);
+    return lastTimer;
   },
 }));
 const { JobHandler, QueueModule, WorkerPool, WorkerPoolModule } = await import('../index.js');
@@ -51,4 +53,54 @@ it('warns every minute about a hook that blocks the workers, until the hook foll
   await app.close();
   expect(workersBefore).toBe(0);
   expect(warnings.filter((line) => line.includes('hooks'))).toEqual(Array(3).fill(expect.stringContaining('this.workerPool.start()')));
+});
+
+async function compile(options = {}, providers: Provider[] = []) {
+  pending.clear();
+  const warnings: string[] = [];
+  const imports = [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot(options)];
+  const app = await Test.createTestingModule({ imports, providers }).compile();
+  app.useLogger({ log: () => undefined, error: () => undefined, warn: (line: string) => warnings.push(line) });
+  return { app, warnings };
+}
+
+it('warns about an application that is not initialized, on a timer that lets the process exit', async () => {
+  const { app, warnings } = await compile();
+  expect(lastTimer.hasRef()).toBe(false);
+  fire(20_000);
+  expect(warnings).toEqual([expect.stringContaining('Call app.init()')]);
+  expect(app.get(WorkerPool).hasStarted).toBe(false);
+  await app.init();
+  expect(app.get(WorkerPool).hasStarted).toBe(true);
+  await app.close();
+});
+
+it.each([
+  [{}, true],
+  [{ workers: 0 }, false],
+  [{ autoStart: false }, false],
+])('does not ask for init() with %j (initialized: %s)', async (options, isInitialized) => {
+  const { app, warnings } = await compile(options);
+  if (isInitialized) await app.init();
+  fire(20_000);
+  await app.close();
+  expect(warnings.join()).not.toContain('init()');
+});
+
+it('warns once about several decorators for one type, but not about other types or a subclass', async () => {
+  @JobHandler('export')
+  class Base {
+    handle() {
+      return null;
+    }
+  }
+  @JobHandler('export')
+  @JobHandler('report', { maxAttempts: 1 })
+  @JobHandler('report', { maxAttempts: 2 })
+  @JobHandler('report', { maxAttempts: 3 })
+  class Report extends Base {}
+  const { app, warnings } = await compile({}, [Report]);
+  await app.init();
+  await app.close();
+  expect(warnings.filter((line) => line.includes('decorators'))).toEqual([expect.stringContaining("'report' has several")]);
 });

@@ -9,6 +9,8 @@ import { nestLog } from './nest-log.js';
 const INIT_WAIT_MS = 3000;
 /** Bootstrap hooks that have used the queue and take longer than this may be waiting for a job. */
 const HOOK_WAIT_MS = 5000;
+/** An application may run its migrations before it calls `init()`. */
+const IDLE_WAIT_MS = 20_000;
 const REMINDER_MS = 60_000;
 const WAITING_METHODS = ['enqueueAndWait', 'waitFor', 'result', 'untilEmpty'];
 /** A hook that only sets up schedules and queues does not wait for a job. */
@@ -16,6 +18,9 @@ const SETUP_METHODS = ['put', 'pause', 'resume', 'delete'];
 const NOT_INITIALIZED =
   'the Nest application has not been initialized. Call app.init() or app.listen() before using the queue. ' +
   'A provider must use it in a hook such as onModuleInit instead of its factory';
+const NEVER_STARTED =
+  `The Nest application has not been initialized after ${IDLE_WAIT_MS} ms, so it runs no jobs or schedules yet. ` +
+  'Call app.init() or app.listen(), even if you call app.startAllMicroservices()';
 const EARLY_WAIT = 'No worker of this process runs during onModuleInit. Wait for jobs in onApplicationBootstrap instead';
 const slowHooks = (ms: number): string => `The onApplicationBootstrap hooks have not finished after ${ms} ms`;
 const NO_WORKERS =
@@ -62,6 +67,13 @@ export class Lifecycle {
       this.#onFinish.push(() => own[name] === value && Reflect.deleteProperty(own, name));
     }
     return target;
+  }
+
+  /** Nest runs no hooks in an application that only starts its microservices. */
+  expectInit(): void {
+    this.#after(IDLE_WAIT_MS, () => {
+      if (this.#phase === 'created' && !this.workers?.hasStarted()) nestLog('WorkerPool').warn(NEVER_STARTED);
+    }).unref();
   }
 
   beforeInit(): void {
