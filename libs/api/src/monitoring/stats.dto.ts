@@ -300,7 +300,7 @@ export interface TypeFiguresDto {
   /** The median in each period of a day or a week. It is null for a period without runs. */
   readonly p50_ms_by_period?: (number | null)[];
   /** The mean run time in each period of a day or a week, in the same form as `mean_ms`. */
-  readonly mean_ms_by_period?: (number | null)[];
+  readonly mean_ms_by_period?: (Float | null)[];
 }
 
 /** What the workers of all processes did in a range of time. Each series has one entry for each period, and the last is the current period. */
@@ -320,7 +320,7 @@ export interface ActivityDto {
   /** The longest time that a ready job had waited in each period. */
   readonly longest_wait_ms: number[];
   /** The mean run time in each period. It is null for a period without runs. It omits the runs of workers up to version 0.7.0. */
-  readonly mean_ms?: (number | null)[];
+  readonly mean_ms?: (Float | null)[];
   /** The median run time in each period, rounded up to 1, 2 or 5 times a power of ten. It is null for a period without runs. */
   readonly p50_ms?: (number | null)[];
   /** The 95th percentile of the run time in each period, in the same form. */
