@@ -103,6 +103,11 @@ describe.each([
     expect((await host.call('GET', '/openapi.json', 'read')).body.servers).toEqual([{ url: '/admin/jobs' }]);
   });
 
+  it('serves the OpenAPI document with 64-bit integers on request', async () => {
+    const { body } = await host.call('GET', '/openapi.json?int64=true', 'read');
+    expect(body).toHaveProperty('components.schemas.Job.properties.created_at.format', 'int64');
+  });
+
   it("applies the service's rules to a body, instead of the framework's", async () => {
     const malformed = await host.fetch('/jobs', 'enqueue', { method: 'POST', headers: JSON_TYPE, body: '{' });
     expect(await malformed.json()).toMatchObject({ code: 'malformed_request' });

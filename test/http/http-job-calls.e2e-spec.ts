@@ -268,6 +268,12 @@ describe('the probes and the OpenAPI document', () => {
     expect(body).toMatchObject({ status: 'ok', details: { storage: { status: 'up' }, workers: { status: 'up' } } });
   });
 
+  it('/openapi.json?int64=true merges both forms of a job request', async () => {
+    const { body } = await service.call('GET', '/openapi.json?int64=true');
+    for (const field of ['type', 'work_ms']) expect(body).toHaveProperty(`components.schemas.JobRequest.properties.${field}`);
+    expect(body).not.toHaveProperty('components.schemas.JobRequest.required');
+  });
+
   it('/openapi.json equals the document in docs, and describes every route', async () => {
     const { body } = await service.call<{ paths: Record<string, object> }>('GET', '/openapi.json');
     expect(body).toEqual(JSON.parse(readFileSync(join(ROOT, 'docs/openapi.json'), 'utf8')));

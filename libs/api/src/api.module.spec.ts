@@ -105,6 +105,27 @@ describe.each([
     ]);
   });
 
+  it('serves a document for Java and C# only with `int64=true`', async () => {
+    const call = await mount(adapter(), { path: 'orchd', token: TOKEN });
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    const { body, text } = await call('GET', '/orchd/openapi.json?v=1&int64=true', undefined, headers);
+    const int64 = { type: 'integer', format: 'int64' };
+    expect(text).not.toMatch(/oneOf|GeneralJob|work_ms/);
+    expect(body.servers).toEqual([{ url: '/orchd' }]);
+    expect(body.components).toMatchObject({
+      schemas: {
+        JobRequest: { required: ['type'], properties: { run_at: int64, group: { $ref: '#/components/schemas/Group' } } },
+        ClaimedJob: { properties: { epoch: int64, payload: { nullable: true } } },
+        Activity: { properties: { mean_ms: { items: { type: 'number' } } } },
+      },
+    });
+    expect(body.components).not.toHaveProperty('schemas.Schedule.properties.missed.type');
+    for (const query of ['', '?int64=false', '?int64=maybe&v=1']) {
+      const plain = await call('GET', `/orchd/openapi.json${query}`, undefined, headers);
+      expect([plain.status, plain.text.includes('int64')]).toEqual([200, false]);
+    }
+  });
+
   it('applies the guards of the application, and rejects changes from other origins', async () => {
     const call = await mount(adapter(), { guards: [WordGuard], imports: [DoorModule] });
     expect(await call('GET', '/stats')).toMatchObject({ status: 403, body: { code: 'forbidden' } });
