@@ -1,12 +1,12 @@
 // test/install also runs this file on every supported version of Nest, so it imports only public entry points.
 import { Controller, Get, HttpException, Module, type DynamicModule, type INestApplication, type Type } from '@nestjs/common';
-import type { MiddlewareConsumer } from '@nestjs/common';
+import { UseInterceptors, type MiddlewareConsumer, type NestInterceptor } from '@nestjs/common';
 import { APP_FILTER } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
 import { JobFailedError, QueueModule, QueueService, ResultTimeoutError, WorkerPool, WorkerPoolModule, type Job } from '@orchd/queue';
-import { InvalidArgumentError, OrchdError, StorageModule } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError, StorageAdapter, StorageModule } from '@orchd/storage';
 import { OrchdApiModule, OrchdExceptionFilter } from './index.js';
 
 const TOKEN = 'a-token-from-the-settings';
@@ -73,6 +73,17 @@ describe.each(PLATFORMS)('OrchdApiModule on %s', (_name, adapter) => {
         statusCode: status,
         message: status < 500 ? 'Ask Ada' : 'internal error',
       });
+  });
+
+  it('applies a filter that an interceptor has renamed', async () => {
+    const intercept: NestInterceptor['intercept'] = (context, next) => {
+      Object.defineProperty(context.switchToHttp().getRequest(), 'query', { value: { type: 'mail', olderThanMs: '3600000' } });
+      return next.handle();
+    };
+    const get = await serve(builder(OrchdApiModule.forRoot({ guards: [], decorators: [UseInterceptors({ intercept })] })));
+    await app.get(StorageAdapter).enqueue([{ type: 'mail', queue: 'idle', payload: 'null', maxAttempts: 1 }]);
+    expect(JSON.parse((await get('/bulk/cancel?type=mail&older_than_ms=3600000')).text)).toMatchObject({ count: 0 });
+    expect(JSON.parse((await get('/bulk/cancel?type=mail')).text)).toMatchObject({ count: 1 });
   });
 
   it('starts with mocks of the queue and the pool', async () => {

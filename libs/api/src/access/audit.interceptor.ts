@@ -5,6 +5,7 @@ import { callerOf } from './caller.js';
 import { errorAnswer } from '../http/error-answer.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { operationOf, type OperationOptions } from '../http/operation.js';
+import { undoRenaming } from '../http/renamed-query.js';
 import { isJsonObject } from '../validation/check.js';
 import { dtoFields, type DtoClass } from '../validation/dto-check.js';
 
@@ -40,10 +41,11 @@ export class AuditInterceptor implements NestInterceptor {
 }
 
 /** Some routes ignore undeclared input. It is left out, because it could be anything, including a token. */
-function declaredInput({ query, body }: HttpRequest, operation: OperationOptions | undefined): Record<string, unknown> {
+function declaredInput(request: HttpRequest, operation: OperationOptions | undefined): Record<string, unknown> {
+  const query = operation?.query && undoRenaming(request, dtoFields(operation.query));
   const declared = (dto: DtoClass | undefined, values: unknown): [string, unknown][] =>
     dto && isJsonObject(values) ? Object.entries(values).filter(([name]) => dtoFields(dto).has(name)) : [];
-  return Object.fromEntries([...declared(operation?.query, query), ...declared(operation?.body, body)]);
+  return Object.fromEntries([...declared(operation?.query, query), ...declared(operation?.body, request.body)]);
 }
 
 /** A call that applies to several objects reports their `count` or their `ids`. */

@@ -1,7 +1,8 @@
 import { Injectable, Logger, type CanActivate, type ExecutionContext } from '@nestjs/common';
-import type { HttpReply, HttpRequest } from './http-message.js';
+import { nodeRequest, type HttpReply, type HttpRequest } from './http-message.js';
 import { invalidFields, type FieldProblems } from './http-problem.js';
 import { operationOf, type OperationOptions } from './operation.js';
+import { undoRenaming } from './renamed-query.js';
 import { fieldPath, isJsonObject } from '../validation/check.js';
 import { dtoFields, type DtoClass } from '../validation/dto-check.js';
 
@@ -28,10 +29,14 @@ export class InputGuard implements CanActivate {
     if (problems.size > 0 && !operation.lenient) throw invalidFields(problems);
 
     const ignored = [...problems.keys()];
-    if (operation.body === undefined && !operation.anyBody && hasBodyWithoutFields(request)) ignored.push('body');
+    const takesBody = operation.body !== undefined || operation.anyBody;
+    const isUnparsed = hasUnparsedBody(request);
+    if (!takesBody && (isUnparsed || hasBodyWithoutFields(request))) ignored.push('body');
     const rounded = fieldWithUnsafeNumber(request.body);
     const warnings = Object.entries({
       'ignored input that this call does not accept': ignored,
+      'ignored input that was not parsed, which requires the content type application/json and a JSON parser in the application':
+        takesBody && isUnparsed ? ['body'] : [],
       'may have rounded a number above 2^53, which should be sent as a string': rounded === undefined ? [] : [rounded],
     }).flatMap(([problem, fields]) => (fields.length > 0 ? [this.#warn(operation, problem, fields)] : []));
     if (warnings.length > 0) http.getResponse<HttpReply>().header(WARNING_HEADER, warnings.join('; '));
@@ -75,7 +80,7 @@ function undeclaredInput({ query, body, anyBody }: OperationOptions, request: Ht
   const problems: FieldProblems = new Map();
   const add = (name: string, advice: string | null): unknown =>
     problems.set(fieldPath('', name), advice ?? 'is not a parameter of this call');
-  for (const name of Object.keys(request.query)) {
+  for (const name of Object.keys(query ? undoRenaming(request, dtoFields(query)) : request.query)) {
     if (!declares(query, name)) add(name, declares(body, name) ? 'belongs in the request body' : null);
   }
   if (body === undefined && !anyBody && request.method !== 'GET' && request.method !== 'HEAD') {
@@ -86,6 +91,14 @@ function undeclaredInput({ query, body, anyBody }: OperationOptions, request: Ht
 
 function declares(dto: DtoClass | undefined, name: string): boolean {
   return dto !== undefined && dtoFields(dto).has(name);
+}
+
+/** Detects a body that no parser has read. On Express 4, a parser for another content type leaves an empty object. */
+function hasUnparsedBody(request: HttpRequest): boolean {
+  const { headers, body } = request;
+  const length = headers['transfer-encoding'] && headers['content-type'] ? Infinity : Number(headers['content-length'] ?? 0);
+  if (length === 0 || nodeRequest(request).readableEnded) return false;
+  return body === undefined || (length > '{}'.length && isJsonObject(body) && Object.keys(body).length === 0);
 }
 
 /** Detects a body that `undeclaredInput` cannot list: one that was sent with a GET, or that the application did not parse. */

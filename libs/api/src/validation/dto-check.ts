@@ -2,6 +2,7 @@ import { counterpartOf } from '@orchd/storage/internal';
 import { getMetadataStorage, isInt, max, maxLength, min, ValidateBy, type ValidatorConstraintInterface } from 'class-validator';
 import type { HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';
+import { undoRenaming } from '../http/renamed-query.js';
 import {
   assertValid,
   decoratorSchema,
@@ -129,7 +130,8 @@ export function readBody<T extends object>(dto: DtoClass<T>, { body }: HttpReque
 }
 
 /** Returns the query parameters that the class declares, with integers parsed. `InputGuard` handles all other parameters. */
-export function readQuery<T extends object>(dto: DtoClass<T>, { query }: HttpRequest): T {
+export function readQuery<T extends object>(dto: DtoClass<T>, request: HttpRequest): T {
+  const query = undoRenaming(request, dtoFields(dto));
   const values: Record<string, unknown> = {};
   for (const [name, { schema }] of dtoFields(dto)) {
     const value = query[name];
