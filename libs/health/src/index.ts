@@ -1,4 +1,4 @@
 export { HealthController } from './health.controller.js';
-export { HealthModule } from './health.module.js';
+export { HealthModule, type HealthModuleOptions } from './health.module.js';
 export { StorageHealthIndicator } from './storage.health.js';
 export { WorkerPoolHealthIndicator } from './worker-pool.health.js';
