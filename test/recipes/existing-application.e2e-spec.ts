@@ -163,10 +163,7 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
       await page.keyboard.press('Enter');
       await page.getByText('DE02').first().waitFor();
       await page.getByRole('button', { name: 'Cancel job…' }).click();
-      await page
-        .getByRole('button', { name: 'Cancel 1 job' })
-
-        .click();
+      await page.getByRole('button', { name: 'Cancel 1 job' }).click();
       await eventually('the cancellation', async () => (await queue.get('a'))?.state === 'cancelled');
       expect(complaints.filter((text) => !text.includes('401'))).toEqual([]);
     });
