@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { CacheInterceptor, CacheModule, CacheTTL } from '@nestjs/cache-manager';
-import { Module, SetMetadata, UnauthorizedException, UseFilters, ValidationPipe, VersioningType } from '@nestjs/common';
+import { Logger, Module, SetMetadata, UnauthorizedException, UseFilters, ValidationPipe, VersioningType } from '@nestjs/common';
 import type { ExecutionContext, INestApplication } from '@nestjs/common';
 import { APP_GUARD, APP_INTERCEPTOR, BaseExceptionFilter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
@@ -9,6 +9,7 @@ import { isOrchdRoute, OrchdApiModule } from 'orchd/api';
 import { HealthController, HealthModule } from 'orchd/health';
 import { QueueModule, QueueService } from 'orchd/queue';
 import { StorageAdapter, StorageModule } from 'orchd/storage';
+import express from 'express';
 import helmet from 'helmet';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -47,6 +48,7 @@ const NAMES = {
 const browser = new BrowserFixture();
 const apps: INestApplication[] = [];
 afterEach(async () => {
+  jest.restoreAllMocks();
   await Promise.all(apps.splice(0).map((app) => app.close()));
 });
 
@@ -171,6 +173,7 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
 
   it('reports a failing storage with the advice, and exempts the probes of no other application', async () => {
     const { probe, storage } = await start(platform, { isAdvised: true });
+    expect(apps[0]!.get(HealthController)).toBeInstanceOf(HealthController);
     const other = await start(platform);
     expect(await other.probe('/api/healthz')).toContain('Unauthorized');
     for (let i = 0; i < 5; i++) expect(await probe('/healthz')).toBe('200 {"status":"ok"}');
@@ -210,6 +213,13 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
     expect((await call('POST', `/bulk/delete?state=ready&created_before=${sent}`)).body).toMatchObject(expected);
   });
 
+  it('warns once about a filter that an interceptor has removed', async () => {
+    const { call } = await start(platform, { change: camelCase({ group: undefined }) });
+    const warn = jest.spyOn(Logger.prototype, 'warn');
+    for (const method of ['GET', 'POST']) await call(method, `${DELETE_OLD}&group=`);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('removed the parameter group')]]);
+  });
+
   it('rejects a renamed body, and a parameter that the client has misspelled', async () => {
     const { call } = await start(platform);
     expect((await call('POST', '/jobs', '{"type":"invoice","delay_ms":1000}')).status).toBe(400);
@@ -227,7 +237,10 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
 });
 
 it.each([false, true])('warns about a body only if no parser has read it (with the advice: %s)', async (hasParser) => {
-  const { call, queue } = await start('Express', { bodyParser: false, configure: (app) => hasParser && guide.row('JSON parser', { app }) });
+  const { call, queue } = await start('Express', {
+    bodyParser: false,
+    configure: (app) => hasParser && guide.row('JSON parser', { app, express }),
+  });
   const warning = hasParser ? null : expect.stringContaining('JSON parser');
   const chunked = new Blob(['{"amount":5}']).stream();
   expect(await call('POST', '/jobs/a/signals/paid', chunked)).toMatchObject({ status: 201, warning });

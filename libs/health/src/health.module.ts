@@ -27,7 +27,9 @@ export interface HealthModuleOptions {
 export class HealthModule {
   /** Also mounts `GET /healthz` and `GET /readyz`. */
   static forRoot({ decorators = [] }: HealthModuleOptions = {}): DynamicModule {
-    return { module: HealthModule, controllers: [decorators.length === 0 ? HealthController : decoratedController(decorators)] };
+    if (decorators.length === 0) return { module: HealthModule, controllers: [HealthController] };
+    // The provider keeps `app.get(HealthController)` working.
+    return { module: HealthModule, controllers: [decoratedController(decorators)], providers: [HealthController] };
   }
 }
 

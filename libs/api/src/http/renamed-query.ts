@@ -7,7 +7,7 @@ import type { HttpRequest } from './http-message.js';
 export function undoRenaming({ url, query }: HttpRequest, declared: ReadonlyMap<string, unknown>): HttpRequest['query'] {
   const unknown = Object.keys(query).filter((key) => !declared.has(key));
   if (unknown.length === 0) return query;
-  const sent = new URLSearchParams(/\?(.*)/.exec(url)?.[1]);
+  const sent = sentQuery(url);
   const restored = { ...query };
   // Some query parsers accept a list as `name[]` or `name[0]`.
   const names = new Set(Array.from(sent.keys(), (key) => key.split('[', 1)[0]));
@@ -22,6 +22,11 @@ export function undoRenaming({ url, query }: HttpRequest, declared: ReadonlyMap<
     delete restored[renamed];
   }
   return restored;
+}
+
+/** Returns the parameters as the client has sent them. */
+export function sentQuery(url: string): URLSearchParams {
+  return new URLSearchParams(/\?(.*)/.exec(url)?.[1]);
 }
 
 function withoutCase(name: string): string {
