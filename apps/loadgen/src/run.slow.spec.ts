@@ -15,6 +15,19 @@ describe('a run', () => {
       expect(queue.jobs.size).toBe(50);
     }));
 
+  it.each([0, 5, 9])('waits only for its own jobs if the number of other jobs goes from 5 to %d', (others) =>
+    withServers(1, async (queue, server) => {
+      queue.outcome = () => ({ state: 'active' });
+      let polls = 0;
+      server.onStats = ({ call }) => {
+        if (queue.jobs.size === 3 && ++polls === 4) for (const job of queue.jobs.values()) job.state = 'done';
+        return { status: 200, body: { ready: 0, delayed: call === 1 ? 5 : others, active: queue.count('active') } };
+      };
+
+      expect(await runLoadgen(['--url', server.url, '--jobs', '3'])).toMatchObject({ code: 0, result: { done: 3 } });
+    }),
+  );
+
   it('sends the short form with its own key for every job', () =>
     withServers(1, async (queue, server) => {
       await runLoadgen(['--url', server.url, '--jobs', '20', '--work-ms', '7.5', '--fail-prob', '0.2', '--hang-prob', '0.01']);
@@ -89,9 +102,12 @@ describe('a run', () => {
       expect(stderr).toContain('1 not finished yet: job-3');
     }));
 
-  it('reports at the timeout that it was waiting for the jobs of other clients', () =>
+  it('reports at the timeout that it was waiting for jobs that other clients added to an empty queue', () =>
     withServers(1, async (queue, server) => {
-      queue.jobs.set('foreign', { id: 'foreign', state: 'ready', attempts: 0, requeues: 0, max_requeues: 10 });
+      server.onSubmit = () => {
+        queue.jobs.set('foreign', { id: 'foreign', state: 'ready', attempts: 0, requeues: 0, max_requeues: 10 });
+        return undefined;
+      };
 
       const { code, stderr } = await runUntilTimeout(server, 8);
 

@@ -24,6 +24,8 @@ export interface RunContext {
 
 const OBSERVE_EVERY_MS = 500;
 const DRAIN_EVERY_MS = 5;
+/** If the count includes other jobs and has not fallen for this long, an audit checks whether any job of this run is left. */
+const STALL_MS = 2000;
 
 /** Runs loadgen and returns its exit code. The result line goes to stdout, and progress and warnings go to stderr. */
 export async function run(argv: readonly string[], context: RunContext): Promise<number> {
@@ -53,12 +55,21 @@ function rejectFlags(problems: readonly string[], { stderr }: RunContext): numbe
   return EXIT.badFlag;
 }
 
-/** Submits the jobs, waits until the queue is empty, audits the jobs and reports the result. */
+/** Returns a test for a view whose count has fallen to `expected`, or has stopped falling. */
+function fallenTo(expected: number): (view: View) => boolean {
+  let lowest = { outstanding: Infinity, at: Infinity };
+  return ({ outstanding = Infinity, at }) => {
+    if (outstanding < lowest.outstanding) lowest = { outstanding, at };
+    return outstanding <= expected || at - lowest.at > STALL_MS;
+  };
+}
+
+/** Submits the jobs, waits until they have finished, audits them and reports the result. */
 class LoadRun {
   private readonly stop = sharedController();
   private readonly watch: DrainWatch;
   private readonly progress: Progress;
-  private readonly startedAt: number;
+  private startedAt = 0;
 
   constructor(
     private readonly options: Options,
@@ -68,7 +79,6 @@ class LoadRun {
     const { environment, stderr } = context;
     this.watch = new DrainWatch(options.targets, environment, this.stop.signal);
     this.progress = createProgress(stderr, options.jobs, environment);
-    this.startedAt = environment.now();
   }
 
   async run(): Promise<number> {
@@ -79,9 +89,11 @@ class LoadRun {
     interrupt.addEventListener('abort', onInterrupt, { once: true });
     if (interrupt.aborted) onInterrupt();
     try {
+      const others = await this.countOthers();
+      this.startedAt = environment.now();
       const refusal = await this.submit();
       const submitMs = this.elapsedMs();
-      const { audit, ending, totalMs } = await this.drainAndAudit();
+      const { audit, ending, totalMs } = await this.drainAndAudit(others);
       this.progress.stop();
       const outcome = { options, ledger, audit, ending, refusal, submitMs, totalMs };
       for (const remark of remarks(outcome)) stderr.write(`loadgen: ${remark}\n`);
@@ -93,6 +105,14 @@ class LoadRun {
       this.progress.stop();
       this.watch.close();
     }
+  }
+
+  /** Counts the unfinished jobs that the service has before the run, such as the next run of a schedule. */
+  private async countOthers(): Promise<number> {
+    let failures = 0;
+    const until = ({ outstanding }: View): boolean => outstanding !== undefined || ++failures === this.options.targets.length;
+    const view = await this.watch.watch({ until, everyMs: OBSERVE_EVERY_MS, signal: this.stop.signal, onView: () => undefined });
+    return view?.outstanding ?? 0;
   }
 
   private async submit(): Promise<Refusal | undefined> {
@@ -110,14 +130,15 @@ class LoadRun {
 
   /**
    * The clock stops at the first empty view. If a target was silent in that view, or the service was unreachable during the audit, a restart
-   * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running.
+   * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running. The same applies
+   * next to other jobs, whose number may have changed.
    */
-  private async drainAndAudit(): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
+  private async drainAndAudit(others: number): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
     const { options, ledger } = this;
     const { environment, interrupt } = this.context;
-    for (;;) {
+    for (let expected = others; ;) {
       const empty = await this.watch.watch({
-        until: (view) => view.empty,
+        until: others === 0 ? (view) => view.empty : fallenTo(expected),
         everyMs: DRAIN_EVERY_MS,
         signal: this.stop.signal,
         onView: this.show,
@@ -125,8 +146,9 @@ class LoadRun {
       const ending: Ending = empty ? 'drained' : (this.stop.signal.reason as Ending);
       const totalMs = empty ? empty.at - this.startedAt : this.elapsedMs();
       const audit = await auditAll({ options, ledger, environment, interrupt, deadlineAt: this.startedAt + options.timeoutMs });
-      const inDoubt = empty !== undefined && (empty.silent > 0 || audit.broken) && audit.unfinished.length > 0;
+      const inDoubt = empty !== undefined && (others > 0 || empty.silent > 0 || audit.broken) && audit.unfinished.length > 0;
       if (!inDoubt || audit.lost.length > 0 || audit.undone.length > 0) return { audit, ending, totalMs };
+      expected = (empty.outstanding ?? 0) - audit.unfinished.length;
     }
   }
 
