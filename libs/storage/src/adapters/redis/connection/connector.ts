@@ -162,9 +162,10 @@ export class Connector {
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
       cause ??= error;
       removeArguments(cause);
-      const { message, name } = cause as Error;
+      // If a host has several addresses, the error is an `AggregateError` with a code but no message.
+      const { message, name, code = name } = cause as NodeJS.ErrnoException;
       const advice = signal.aborted ? null : this.#tlsAdvice(redis.options, SENTINELS_FAILED.test(message));
-      const reason = withRemedy((message || name).replace(SENTINELS_FAILED, ''), advice);
+      const reason = withRemedy((message || code).replace(SENTINELS_FAILED, ''), advice);
       throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${reason}`, { cause });
     } finally {
       cancelDeadline();
