@@ -83,3 +83,13 @@ it('warns, without a key, if the option overrides the variable', () => {
   expect(unusedSettingWarnings({ encryptionKeys: [A, B] }, env)).toEqual([]);
   for (const encryptionKeys of [[B, A], []]) expect(unusedSettingWarnings({ encryptionKeys }, env)).toEqual([warning]);
 });
+
+it.each([
+  ['UTF-16', Buffer.from(`\ufeff${A}\r\n`, 'utf16le')],
+  ['UTF-16', Buffer.from(`\ufeff${A}\r\n`, 'utf16le').swap16()],
+  ['Comments', Buffer.from(`# since March\n${A}\n`)],
+  ['Comments', Buffer.from(`${A} #new\n${B} #old\n`)],
+])('reports the cause "%s" for a key file, instead of advising a new key', (cause, content) => {
+  expect(rejection(undefined, fromFile(content))).toContain(cause);
+  expect(rejection(undefined, fromFile(content))).not.toContain('openssl');
+});

@@ -16,6 +16,12 @@ export function parseKeys(text: string): readonly string[] {
     const subject = entries.length > 1 ? `entry ${i + 1} ` : '';
     if (isNone) throw new BadSetting(`${subject}is ${NO_KEY}, which is allowed only as the first entry`);
     if (entry === '') throw new BadSetting(`${subject}is empty. Is the variable with the key set? To store plain text, write ${NO_KEY}`);
-    throw new BadSetting(`${subject}must be 32 bytes in Base64. Create a key with: openssl rand -base64 32`);
+    throw new BadSetting(`${subject}must be 32 bytes in Base64. ${adviceFor(entry)}`);
   });
+}
+
+/** If only the file is wrong, a new key would make the stored data unreadable. */
+function adviceFor(entry: string): string {
+  if (entry.includes('\0')) return 'The file seems to be UTF-16, so save it as UTF-8';
+  return /#|^(\/\/|;)$/.test(entry) ? 'Comments are not allowed, so remove them' : 'Create a key with: openssl rand -base64 32';
 }

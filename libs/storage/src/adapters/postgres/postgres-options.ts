@@ -5,6 +5,7 @@ import type { SplitUrl } from '../../login/login-file.js';
 import type { LoginSource } from '../../login/login-source.js';
 import { trueOrFalse } from '../../settings/setting-text.js';
 import { checkOutageWait, POSTGRES_DURABILITIES, type PostgresDurability } from '../../settings/storage.settings.js';
+import { parseUrl } from '../../settings/setting-slips.js';
 
 /** A password, or a function that returns the current one. The function is called for each new connection. */
 export type PostgresPassword = string | (() => string | Promise<string>);
@@ -100,6 +101,10 @@ export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOp
 
 /** Throws `invalid_argument` unless this is a PostgreSQL URL. The message never includes the URL, which may contain a password. */
 export function checkPostgresUrl(url: string): string {
+  return parseUrl(url, checkUrlForm);
+}
+
+function checkUrlForm(url: string): string {
   if (!/^postgres(ql)?:[/][/]/i.test(url)) throw new InvalidArgumentError('postgresUrl', URL_FORM);
   // The URL of a Unix socket has no host: `postgres://me@/jobs?host=/run/postgresql`.
   const withHost = url.replace('@/', '@localhost/');

@@ -1,7 +1,12 @@
 import { InvalidArgumentError } from '../../contract/index.js';
+import { parseUrl } from '../../settings/setting-slips.js';
 
 /** Returns the address of the stream of the service at `text`. Throws `invalid_argument` without repeating the value, which may be a secret. */
 export function streamUrl(text: string): URL {
+  return parseUrl(text, addressOf);
+}
+
+function addressOf(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || !['http:', 'https:'].includes(url.protocol) || url.search || url.hash) {
     throw new InvalidArgumentError('ORCHD_REMOTE_URL', 'must be the address of an orchd service, such as http://orchd:8080');

@@ -1,6 +1,7 @@
 import type { RedisOptions } from 'ioredis';
 import { InvalidArgumentError } from '../../../contract/index.js';
 import type { SplitUrl } from '../../../login/login-file.js';
+import { parseUrl } from '../../../settings/setting-slips.js';
 
 export interface Address {
   readonly host: string;
@@ -34,6 +35,10 @@ const DEFAULT_PORT = { server: 6379, sentinel: 26_379 };
  * a message that never contains the password. In the scheme, `valkey` is an alias of `redis`.
  */
 export function parseRedisUrl(text: string): RedisTarget {
+  return parseUrl(text, targetOf);
+}
+
+function targetOf(text: string): RedisTarget {
   const url = text.replace(/^valkey/, 'redis');
   const scheme = SCHEMES.find((known) => url.startsWith(`${known}//`));
   if (scheme === undefined) throw invalidUrl(`must start with ${SCHEMES.map((known) => `${known}//`).join(', ')}`);
