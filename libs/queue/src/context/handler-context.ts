@@ -5,12 +5,14 @@ import type { Completion } from '../handler/job-context.js';
 import { lastValue } from '../handler/observable.js';
 import { WARN_ONCE, withSchemas } from '../handler/with-schemas.js';
 import type { Job } from '../job/job.js';
+import { isNotPercent } from '../job/progress.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
 import { warnOfLateValue } from './late-values.js';
 import { noteSignalRead, runningStep } from './step-scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
+const NOT_PERCENT = "ctx.progress ignored a value that is not a number. Pass a percentage and an optional note, as in (50, 'uploading')";
 
 /** The `ctx` argument of every handler. Threads and processes load this file, so it must import very little. */
 export class DeliveryContext implements WorkflowContext {
@@ -18,6 +20,7 @@ export class DeliveryContext implements WorkflowContext {
   readonly #job: Job;
   readonly #port: ContextPort;
   #durableMethods: DurableMethods | null = null;
+  #hasWarnedOfProgress = false;
 
   constructor(
     job: Job,
@@ -123,7 +126,12 @@ export class DeliveryContext implements WorkflowContext {
 
   // These are arrow functions because handlers may destructure them: `const { heartbeat } = ctx`.
   readonly heartbeat = (): void => this.#port.heartbeat();
-  readonly progress = (percent: number, note?: string): void => this.#port.reportProgress(percent, note);
+  readonly progress = (percent: number, note?: string): void => {
+    this.#port.reportProgress(percent, note);
+    if (this.#hasWarnedOfProgress || !isNotPercent(percent)) return;
+    this.#hasWarnedOfProgress = true;
+    warnOnce(this.#port, 'ignored progress', NOT_PERCENT);
+  };
   readonly log = (line: string): void => this.#port.log(line);
   readonly complete = (completion: Completion<AnyTransaction>): Promise<void> => {
     if (this.#durableMethods?.isStopped) return Promise.reject(new JobSuspended('(shutdown)'));

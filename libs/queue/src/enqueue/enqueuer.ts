@@ -1,4 +1,5 @@
 import type { EnqueueOptions, EnqueueOutcome, StorageAdapter } from '@orchd/storage/core';
+import { scheduledAt } from '@orchd/storage/internal';
 import type { IgnoredOptions } from '../ignored-options.js';
 import type { BatchEntry, JobRequest } from '../job/job-request.js';
 import type { EnqueueChain } from '../middleware/chain.js';
@@ -35,7 +36,9 @@ export class Enqueuer {
     const checked = jobs.prepare(request, '', validate);
     const prepared = (checked && 'then' in checked ? await checked : checked)?.value ?? request;
     const sentAtMs = this.#sending([prepared]);
-    return this.#stored([prepared], await storage.enqueue([jobs.create(prepared, sentAs)], options), sentAtMs, options)[0]!;
+    const outcome = this.#stored([prepared], await storage.enqueue([jobs.create(prepared, sentAs)], options), sentAtMs, options)[0]!;
+    this.#warnIfStopped(outcome);
+    return outcome;
   }
 
   /** Stores all of the jobs or none, and resolves with one outcome per entry. */
@@ -46,7 +49,10 @@ export class Enqueuer {
     const ctx = { transaction: options.transaction, parent: options.lease?.id, capabilities: storage.capabilities };
     const store = async (requests: readonly JobRequest[]): Promise<EnqueueOutcome[]> => {
       const sentAtMs = this.#sending(requests);
-      return this.#stored(requests, await batch.store(requests, storage, options), sentAtMs, options);
+      const outcomes = this.#stored(requests, await batch.store(requests, storage, options), sentAtMs, options);
+      // Children are repeated along with their parent, so they get no warning.
+      if (!options.lease) for (const outcome of batch.topLevel(outcomes)) this.#warnIfStopped(outcome);
+      return outcomes;
     };
     return batch.topLevel(await middleware.run(batch.requests, ctx, store));
   }
@@ -74,5 +80,14 @@ export class Enqueuer {
       if (warning) ignored.warn(warning);
     });
     return outcomes;
+  }
+
+  /** Warns if a request has returned a job that will not run. Schedulers repeat their requests on purpose, so their runs are exempt. */
+  #warnIfStopped({ id, type, state, created }: EnqueueOutcome): void {
+    if (created || (state !== 'cancelled' && state !== 'dead')) return;
+    if (scheduledAt({ id, type }) !== null) return;
+    const problem = `a request for a '${type}' job returned a ${state} job with the same id or dedupeKey, so nothing will run`;
+    const advice = 'That is expected for a duplicate request. If the request is for new work, give it its own id or dedupeKey';
+    this.parts.ignored.warn(`${problem}. ${advice}`, `repeat of stopped ${type}`);
   }
 }

@@ -8,6 +8,11 @@ export function percentOf(reported: unknown, last: number): number {
   return typeof percent !== 'number' || Number.isNaN(percent) ? last : Math.min(100, Math.max(0, percent));
 }
 
+/** Whether the value is of the wrong kind. NaN from `0 / 0` and an omitted percentage are ordinary, so they do not count. */
+export function isNotPercent(reported: unknown): boolean {
+  return typeof reported !== 'number' && reported != null && percentOf(reported, -1) < 0;
+}
+
 /** Converts any value to a line for the job's log. Never throws. */
 export function lineOf(value: unknown, maxLength: number): string {
   return textOf(value).slice(0, maxLength).toWellFormed();

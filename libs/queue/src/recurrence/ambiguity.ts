@@ -18,6 +18,16 @@ export function findAmbiguities({ cron, timeZone }: { readonly cron?: unknown; r
   return found.filter((one): one is Ambiguity => one.problem !== null);
 }
 
+/** Describes a valid expression such as `* 3 * * *`, or returns null. Every system reads it alike, so `strict` accepts it. */
+export function burstWarning(type: string, cron = ''): string | null {
+  const fields = cron.trim().split(/\s+/);
+  const stars = fields.slice(0, -3).findIndex((field) => field !== '*');
+  // A range, such as office hours, is probably intended.
+  if (stars < 1 || /-|\/1$/.test(fields[stars]!) || cronProblem(fields.join(' '))) return null;
+  const problem = `'${fields.join(' ')}' runs every ${fields.length === 6 ? 'second' : 'minute'}, ${60 ** stars} times in a row`;
+  return `a schedule of '${type}': ${problem}. If you meant a single run each time, write '${fields.fill('0', 0, stars).join(' ')}'`;
+}
+
 const WEEKDAYS = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
 /** Matches the number of a weekday, but not a step (`/2`) or a week of the month (`#2`). */
 const WEEKDAY_NUMBER = /(?<![/#\d])\d+/g;

@@ -5,10 +5,11 @@ import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
+import { IgnoredOptions } from '../ignored-options.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { cancelJob } from '../management/cancel-tree.js';
-import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { endProblem, portableCron } from '../recurrence/timing.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
@@ -84,6 +85,7 @@ export class DeclaredScheduler extends NotifiedService {
   protected readonly name = 'scheduler';
   readonly #plans: Plan[] = [];
   readonly #types = new Set<string>();
+  readonly #warnings = new IgnoredOptions(this.log);
   readonly #cancelled: CancelledRuns;
   readonly #pauses: PausedSchedules;
   /** The schedules that were paused or resumed since their last tick started. */
@@ -115,6 +117,8 @@ export class DeclaredScheduler extends NotifiedService {
     for (const [name, schedule] of Object.entries(schedules)) {
       const recurrence = new Recurrence(type, name, schedule, options);
       for (const { problem } of findAmbiguities(schedule)) this.log.warn(`schedule '${type}:${name}': ${problem}`);
+      const burst = burstWarning(type, schedule.cron);
+      if (burst) this.#warnings.warn(burst, type);
       const ended = endProblem(schedule, this.clock.wallMs());
       if (ended) this.log.warn(`schedule '${type}:${name}': ${ended}`);
       this.#plans.push({

@@ -6,7 +6,7 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { IgnoredOptions, rejectTransactions } from '../ignored-options.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
-import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
 import { manualRunId } from '../recurrence/job-schedule.js';
 import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
 import { declaredSchedules } from './declared-scheduler.js';
@@ -141,6 +141,8 @@ export class Schedules {
       return replanned({ paused: false, lastAt: null, ...old, request, runs, nextAt, version: nextVersion(old, now) }, now);
     });
     for (const { problem } of findAmbiguities(schedule)) this.host.warn?.(`schedule '${name}': ${problem}`);
+    const burst = burstWarning(wanted.type, wanted.cron);
+    if (burst) this.#ignored.warn(burst, `burst of ${wanted.type}`);
     const ended = after.nextAt === null && endProblem(wanted, this.host.clock.wallMs());
     if (ended) this.host.warn?.(`schedule '${name}': ${ended}`);
     return { ...(await this.#describe(name, after)), created: before === null };

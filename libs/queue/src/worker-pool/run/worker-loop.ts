@@ -9,6 +9,7 @@ import {
 } from '@orchd/storage/core';
 import { BEFORE_NEXT_POLL, isEncrypted, undecryptable } from '@orchd/storage/internal';
 import { storageRetryMs } from '../../backoff/storage-retry.js';
+import { warnIfFailure } from '../../context/returned-failure.js';
 import type { DeliveryEndReason } from '../../handler/job-context.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
@@ -144,6 +145,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       outcome = { kind: 'returned', value: await this.#start(delivery) };
       delivery.hasReturned = true;
       if (delivery.exit) await delivery.exit.returned();
+      if (delivery.isActive && !delivery.isCompleted) warnIfFailure(delivery, outcome.value, delivery.handler.batchHandler !== undefined);
     } catch (thrown) {
       delivery.abandonIfInDoubt();
       outcome = { kind: 'threw', error: inspectable(delivery.exit ? await delivery.exit.threw(thrown) : thrown) };

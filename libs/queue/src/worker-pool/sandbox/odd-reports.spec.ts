@@ -29,6 +29,7 @@ it.each(['inline', 'thread', 'process'] as const)(
       expect(warnings).toEqual([
         expect.stringMatching(`^job ${first} .*ctx.send dropped a message: .*must not exceed 4096 bytes`),
         expect.stringMatching(`^job ${first} .*truncated to 500 characters`),
+        expect.stringMatching(`^job ${first} .*ctx.progress ignored a value`),
       ]);
     } finally {
       await fixture.close();

@@ -1,0 +1,95 @@
+import type { Handler } from './handler/handler.js';
+import { HandlerRegistry } from './handler/handler.registry.js';
+import { DiscardJob } from './handler/thrown-outcomes.js';
+import { QueueService } from './queue.service.js';
+import { burstWarning } from './recurrence/ambiguity.js';
+import { SandboxFixture } from './worker-pool/sandbox/sandbox.fixture.js';
+
+let f: SandboxFixture;
+let producer: QueueService;
+let warnings: string[];
+const log = { debug: () => undefined, warn: (message: string) => warnings.push(message), error: () => undefined };
+const about = (text: string): string[] => warnings.filter((line) => line.includes(text));
+
+beforeEach(async () => {
+  warnings = [];
+  f = await SandboxFixture.create({ log });
+  producer = new QueueService(f.storage, new HandlerRegistry(), {
+    log,
+    remoteTypes: ['remind', 'pay', 'report', 'order', 'ship', 'poll', 'sync'],
+  });
+});
+afterEach(() => f.close());
+
+const HANDLER = `export function handle({ payload }, ctx) {
+  for (const percent of [NaN, '50%', undefined]) ctx.progress(percent);
+  if (payload === 'error') return new Error('secret');
+  if (payload === 'plain') return { status: 500 };
+  if (payload === 'getter') return { get [Symbol.toStringTag]() { throw new Error('unreadable'); } };
+  return new Response('secret', { status: payload });
+}`;
+
+it.each(['inline', 'thread', 'process'] as const)('warns once about a returned error or failed response (%s)', async (runIn) => {
+  if (runIn !== 'inline') f.handler('job', HANDLER, { runIn });
+  else f.registry.register('job', { ...((await import(f.module(HANDLER).href)) as Handler) });
+  for (const payload of ['plain', 'getter', 399, 400, 503, 'error', 'error']) {
+    const job = await f.done(await f.enqueue('job', { payload }));
+    expect(job.log.join()).not.toContain('success');
+  }
+  expect(about('counts as success')).toEqual([expect.stringContaining('status 400'), expect.stringContaining('returned an error')]);
+  expect(warnings.join()).not.toMatch(/secret|progress/);
+});
+
+it('does not advise a batch handler to throw', async () => {
+  f.registry.register('job', { handleBatch: () => [new Response(null, { status: 503 })] }, { batch: { size: 1, waitMs: 0 } });
+  await f.done(await f.enqueue('job'));
+  expect(about('status 503')).toEqual([expect.stringContaining('return an Error')]);
+});
+
+it('warns once per type if a request returns a cancelled or dead job', async () => {
+  f.registry.register('pay', () => Promise.reject(new DiscardJob('declined')));
+  const [remind, pay] = [
+    { type: 'remind', id: 'secret' },
+    { type: 'pay', dedupeKey: 'secret' },
+  ];
+  await producer.cancel((await producer.enqueue(remind)).id);
+  await f.inState((await producer.enqueue(pay)).id, 'dead');
+  warnings = [];
+  await producer.enqueue(remind);
+  expect(warnings).toHaveLength(1);
+  await producer.enqueueMany([remind, pay]);
+  expect(warnings).toEqual([expect.stringContaining('a cancelled job'), expect.stringContaining('a dead job')]);
+  expect(warnings.join()).not.toContain('secret');
+});
+
+it.each(['schedule:daily', 'report:daily'])('does not warn about a cancelled run of %s', async (name) => {
+  const request = { type: 'report', id: `${name}:2030-01-01T00:00:00.000Z` };
+  await producer.cancel((await producer.enqueue(request)).id);
+  await producer.enqueue(request);
+  expect(warnings).toEqual([]);
+});
+
+it('does not warn about a cancelled child of a repeated request', async () => {
+  const request = { type: 'order', id: 'order', children: [{ type: 'ship', id: 'ship' }] };
+  await producer.enqueue(request);
+  await producer.cancel('ship');
+  await producer.enqueue(request);
+  expect(warnings).toEqual([]);
+});
+
+it.each([
+  ['* 15 3 * * *', '0 15 3 * * *'],
+  ['* * 3 * * *', '0 0 3 * * *'],
+  ['* */2 * * *', '0 */2 * * *'],
+  ...['* * * * MON', '* 9-17 * * *', '* */1 * * *', '0 * 3 * * *', '* 3 * * ? *', '@daily'].map((cron) => [cron, undefined]),
+])('for %s, suggests %s', (cron, suggestion) => {
+  expect(burstWarning('job', cron)?.split("'").at(-2)).toBe(suggestion);
+});
+
+it('warns once per type about schedules that run 60 times in a row', async () => {
+  f.registry.register('digest', () => undefined, { schedules: { early: { cron: '* 3 1 1 *' }, late: { cron: '* 4 1 1 *' } } });
+  for (let i = 0; i < 110; i++) await producer.schedules.put(`secret-${i}`, { type: 'poll', cron: `* ${i % 3} 1 1 *` }, { strict: true });
+  await producer.schedules.put('other', { type: 'sync', cron: '* 3 1 1 *' });
+  expect(about('60 times').map((line) => line.split("'")[1])).toEqual(['digest', 'poll', 'sync']);
+  expect(warnings.join()).not.toContain('secret');
+});
