@@ -30,6 +30,7 @@ export const handlers = {
       });
     }
   },
+  endless: ({ id }) => new Promise(() => record(id)),
   async held({ id }) {
     record(id);
     while (!existsSync('released')) await setTimeout(20);
@@ -130,6 +131,15 @@ function testRecipe({ source, empty, notEmpty, settings, env }: Recipe): (edits?
         .map(({ name }) => name)
         .sort(),
     ).toEqual(ids.sort());
+  });
+
+  it('stops repeating a job that outlasts every run', async () => {
+    const { id } = await queue.enqueue({ type: 'endless', maxRequeues: 1 });
+    await eventually('the death of the job', async () => {
+      await start({ '35_000': '500', '15_000': '0' }).output;
+      return (await queue.get(id))?.state === 'dead';
+    });
+    expect(calls()).toHaveLength(2);
   });
 
   it('recovers the job of a killed run', async () => {

@@ -51,6 +51,7 @@ export class WorkerPool {
   readonly #settings: PoolSettings;
   readonly #counters: PoolCounters = { retried: 0, requeued: 0, staleRejected: 0, replaced: 0, zombies: 0 };
   readonly #settles: PendingSettles;
+  readonly #settler: Settler;
   readonly #failures: LoadFailures;
   readonly #runners: Runners;
   readonly #children: ChildStore;
@@ -87,11 +88,11 @@ export class WorkerPool {
     const loop = (): WorkerLoop => this.#loop;
     const holds = new QueueHolds(storage, settings, loop, () => this.#member.announce());
     const { outcomes } = this.deliveryPublisher;
-    const settler = new Settler(storage, settings, this.#counters, this.#settles, outcomes, holds, claimsFilterTypes);
+    this.#settler = new Settler(storage, settings, this.#counters, this.#settles, outcomes, holds, claimsFilterTypes);
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
     this.#runners = new Runners(storage, settings, registry, this.#failures, loop);
     this.#children = new ChildStore(storage);
-    this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
+    this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, this.#settler, this.#counters, this.#children, onChange);
     this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {
       settleLatency: this.#settles.latency,
       active: () => this.#loop.active(),
@@ -236,6 +237,11 @@ export class WorkerPool {
   /** @internal `closeWhenEmpty` calls this, because the process may exit before the pruner's first tick. */
   async prune(): Promise<void> {
     await this.#maintenance?.prune();
+  }
+
+  /** @internal Implements the option `requeueUnfinished` of `closeWhenEmpty`. */
+  requeueUnfinishedJobs(): void {
+    this.#settler.requeuesUnfinished = true;
   }
 
   /** @internal `QueueService` calls this, so that `ctx.children` can enqueue jobs. */

@@ -2,6 +2,7 @@ import { jest } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
 import { OrchdError } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { turns } from '../worker-pool/pool.fixture.js';
 import type { CloseWhenEmptyOptions } from './close-when-empty.js';
@@ -156,6 +157,43 @@ describe('closeWhenEmpty', () => {
     expect(await adapter.counts()).toMatchObject({ delayed: 1, dead: 0 });
   });
 
+  describe('with a job that outlasts the run', () => {
+    const SHORT = { timeoutMs: 1000, requeueUnfinished: true };
+    const wait = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+    const undoable = async (_: unknown, ctx: WorkflowContext): Promise<void> => {
+      await ctx.step('long', never);
+    };
+    const stepwise = async (_: unknown, ctx: WorkflowContext): Promise<void> => {
+      for (const name of ['a', 'b', 'c']) await ctx.step(name, () => wait(1500));
+    };
+    const dead = { state: 'dead', attempts: 0, requeues: 2, error: { code: 'hung' } };
+
+    it.each<[string, object, object, boolean]>([
+      ['uses no requeue without requeueUnfinished', never, { state: 'ready', requeues: 0 }, false],
+      ['makes it dead after maxRequeues', never, dead, true],
+      ['counts the jobs of a batch', { handleBatch: never, batch: { size: 2, waitMs: 5000 } }, dead, true],
+      ['does not undo it', { handle: undoable, cancelOnFailure: true, onCancel: job }, dead, true],
+      ['does not requeue with atMostOnce', { handle: never, atMostOnce: true }, { state: 'dead', requeues: 0 }, true],
+      ['uses no requeue for a stop between steps', stepwise, { state: 'ready', requeues: 0, releases: 2 }, true],
+    ])('%s', async (_, handler, expected, requeueUnfinished) => {
+      await enqueue([{ type: 'job', id: 'a', maxRequeues: 1 }]);
+      const options = { handlers: { job: handler }, stopBetweenSteps: true, shutdownGraceMs: 2000 } as CreateQueueOptions;
+      for (let i = 0; i < 2; i++) await run(await open(options), { ...SHORT, requeueUnfinished });
+      expect(await adapter.get('a')).toMatchObject(expected);
+    });
+
+    it('uses no requeue for a cancelled job', async () => {
+      await enqueue([{ type: 'job', id: 'a', maxRequeues: 0 }]);
+      job.mockImplementation(() =>
+        wait(500)
+          .then(() => adapter.cancel('a'))
+          .then(never),
+      );
+      await run(await open({ shutdownGraceMs: 0 }), SHORT);
+      expect(await adapter.get('a')).toMatchObject({ state: 'cancelled', requeues: 0 });
+    });
+  });
+
   it('returns the same promise when it is called again', async () => {
     const queue = await open();
     const call = queue.closeWhenEmpty({ timeoutMs: TIMEOUT_MS });
@@ -184,6 +222,7 @@ describe('closeWhenEmpty', () => {
     ['timeoutMs', { timeoutMs: -1 }, {}],
     ['timeoutMs', { timeoutMs: '5000' }, {}],
     ['withinMs', { timeoutMs: 1, withinMs: null }, {}],
+    ['requeueUnfinished', { timeoutMs: 1, requeueUnfinished: 'yes' }, {}],
     ['queue', { timeoutMs: 1, queue: 'default' }, {}],
     ['handlers', { timeoutMs: 1 }, { handlers: undefined }],
     ['workers', { timeoutMs: 1 }, { workers: 0 }],

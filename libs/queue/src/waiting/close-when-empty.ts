@@ -13,17 +13,27 @@ export interface CloseWhenEmptyOptions {
   readonly timeoutMs: number;
   /** A retry, a sleep, a delayed child or the timeout of a signal is waited for if it is due within this many milliseconds. Default: 0. */
   readonly withinMs?: number;
+  /**
+   * Counts a job that is still running after `shutdownGraceMs` toward its `maxRequeues`, as if the process had been killed. Otherwise, a job
+   * that is too long for a run starts again in every run. A workflow that stops between steps uses no requeue. Default: false.
+   */
+  readonly requeueUnfinished?: boolean;
 }
 
 interface ServingPool {
   readonly queues: ReadonlyMap<string, unknown>;
   readonly deliveryEvents: DeliveryEvents;
   start(): void;
+  requeueUnfinishedJobs(): void;
   prune(): Promise<void>;
   unservedNow(): Promise<readonly UnservedJobs[]>;
 }
 
-const OPTION_CHECKS: OptionChecks<CloseWhenEmptyOptions> = { timeoutMs: is.duration(), withinMs: is.duration() };
+const OPTION_CHECKS: OptionChecks<CloseWhenEmptyOptions> = {
+  timeoutMs: is.duration(),
+  withinMs: is.duration(),
+  requeueUnfinished: is.boolean,
+};
 
 /** The part of `closeWhenEmpty` before the shutdown. Resolves with whether the served queues became empty in time. */
 export async function workUntilEmpty(
@@ -33,12 +43,13 @@ export async function workUntilEmpty(
   options: Partial<CloseWhenEmptyOptions> = {},
 ): Promise<boolean> {
   checkObject('options', options);
-  const { timeoutMs, withinMs = 0 } = checkOptions('closeWhenEmpty', options, OPTION_CHECKS);
+  const { timeoutMs, withinMs = 0, requeueUnfinished } = checkOptions('closeWhenEmpty', options, OPTION_CHECKS);
   if (timeoutMs === undefined) throw new InvalidArgumentError('timeoutMs', 'is required');
   if (!pool) throw new InvalidArgumentError('handlers', 'are required for closeWhenEmpty, and workers must not be 0');
   // A job that cannot be decrypted is released with a delay, so the queue looks empty although work is left.
   let lacksKey = false;
   pool.deliveryEvents.subscribe((event) => (lacksKey ||= event.kind === 'warning' && event.topic === MISSING_KEY_TOPIC));
+  if (requeueUnfinished) pool.requeueUnfinishedJobs();
   pool.start();
 
   // The deadline has its own timer, because the wait checks its timeout only after the storage has answered.

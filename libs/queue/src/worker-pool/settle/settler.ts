@@ -51,11 +51,13 @@ export interface Wait {
 
 const INTERRUPTED: JobError = { code: 'discarded', message: 'a shutdown interrupted it, and its handler has the option atMostOnce' };
 const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interrupted it, and its handler has the option atMostOnce' };
+const UNFINISHED = 'it was still running after shutdownGraceMs, and closeWhenEmpty has the option requeueUnfinished';
 const STATEFUL_SCHEMA =
   'The job has saved steps, which may have changed what the schema checks. A schema runs in every delivery, so it must not depend on state';
 
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
+  requeuesUnfinished = false;
   readonly #events: DeliveryEvents;
   readonly #refusals: Refusals;
   readonly #stops: StopWriter;
@@ -246,8 +248,11 @@ export class Settler {
 
   #abandoned(delivery: Delivery, reason: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
     const { job } = delivery;
-    if (reason === 'shutdown')
-      return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.#handBack(delivery, 0, releaseAfter);
+    if (reason === 'shutdown') {
+      if (this.#isSpent(delivery)) return this.#fail(delivery, INTERRUPTED);
+      const counts = this.requeuesUnfinished && !delivery.isUncalled && !delivery.cancelRequested && !delivery.isCompleted;
+      return counts ? this.#requeue(delivery, UNFINISHED, 'unsaved') : this.#handBack(delivery, 0, releaseAfter);
+    }
     if (reason === 'cancelled') {
       // A crash of the storage can lose the cancellation, and a released job would then start again.
       if (this.#isSpent(delivery)) this.#send(this.#nack(delivery, CANCELLED, { dead: true }, true));
@@ -284,7 +289,7 @@ export class Settler {
     this.pending.add({ job, cancelled, onStored, send });
   }
 
-  #requeue(delivery: Delivery, message: string): void {
+  #requeue(delivery: Delivery, message: string, steps: 'running' | 'unsaved' = 'running'): void {
     const { job, cancelRequested: cancelled } = delivery;
     const onStored = (): void => {
       // The requeue that exceeds `maxRequeues` makes the job dead (R6).
@@ -292,7 +297,9 @@ export class Settler {
       if (!cancelled) this.#events.emit({ kind: 'hung', job, state, error: { code: 'hung', message } });
     };
     this.#saveProgress(delivery);
-    this.#send(this.#withFailedSteps(delivery, 'hung', { job, cancelled, onStored, send: () => this.outcomes.requeue(job, message) }));
+    const saving = this.#saveCulprits(delivery, steps);
+    const requeue = (): Promise<void> => this.outcomes.requeue(job, message);
+    this.#send({ job, cancelled, onStored, send: () => saving?.then(requeue) ?? requeue() });
     this.#delivered(delivery, 'hung');
   }
 
