@@ -1,19 +1,24 @@
-import type { QueueService } from '@orchd/queue';
+import type { FleetProcess, QueueService } from '@orchd/queue';
 import { overdueRuns } from './overdue-runs.js';
-import type { EndingsDto, ErrorsDto, UndoneJobsDto } from './stats.dto.js';
+import type { EndingsDto, ErrorsDto, MissingKeyDto, UndoneJobsDto } from './stats.dto.js';
 
-type SilentFailures = Pick<ErrorsDto, 'overdue_runs' | 'dropped' | 'undone' | 'recorded_deaths'> & { readonly endings: EndingsDto };
+type SilentFailures = Pick<ErrorsDto, 'missing_keys' | 'overdue_runs' | 'dropped' | 'undone' | 'recorded_deaths'> & {
+  readonly endings: EndingsDto;
+};
 
 /** Reads what only the workers' heartbeats and figures show, because no stored job does. */
 export async function silentFailures(queue: QueueService): Promise<SilentFailures> {
   const { fleet } = queue;
-  const [overdue, dropped, undone, endings] = await Promise.all([
-    fleet.processes().then((processes) => overdueRuns(queue, processes)),
+  const heartbeats = fleet.processes();
+  const [keys, overdue, dropped, undone, endings] = await Promise.all([
+    heartbeats.then(missingKeys),
+    heartbeats.then((processes) => overdueRuns(queue, processes)),
     fleet.droppedJobs(),
     undoneJobs(queue),
     fleet.endings(),
   ]);
   return {
+    ...(keys.length > 0 && { missing_keys: keys }),
     ...(overdue.length > 0 && { overdue_runs: overdue }),
     ...(dropped.length > 0 && { dropped: dropped.map(({ lastAt, ...loss }) => ({ ...loss, last_at: lastAt })) }),
     ...(undone.length > 0 && { undone }),
@@ -27,4 +32,16 @@ export async function undoneJobs({ fleet }: QueueService): Promise<UndoneJobsDto
     .filter(({ undone }) => undone > 0)
     .map(({ queue, type, undone, undoneError, undoneAt }) => ({ queue, type, jobs: undone, error: undoneError, last_at: undoneAt }))
     .sort((a, b) => b.jobs - a.jobs);
+}
+
+/** Omits the jobs that another process can run, as during a deploy. A process whose heartbeat is unreadable may run any job. */
+function missingKeys(processes: readonly FleetProcess[]): MissingKeyDto[] {
+  const alive = processes.filter(({ state }) => state === 'alive');
+  const found = new Map<string, MissingKeyDto>();
+  for (const { queue, type, keyId } of alive.flatMap((process) => process.missingKeys ?? [])) {
+    const canRun = ({ encryptionKeyIds: ids, isUnreadable, queues, types = [type] }: FleetProcess): boolean =>
+      [ids].flat().includes(keyId) && [types].flat().includes(type) && Boolean(isUnreadable ?? queues[queue]?.workers);
+    if (!alive.some(canRun)) found.set(`${queue} ${type} ${keyId}`, { queue, type, key_id: keyId });
+  }
+  return [...found.values()];
 }

@@ -259,6 +259,8 @@ export interface ErrorsDto {
   readonly crashes?: CrashesDto;
   /** The types with overdue runs, longest silence first. It is absent if there are none. */
   readonly overdue_runs?: readonly OverdueRunsDto[];
+  /** The job types that workers keep releasing, because none has their encryption key. It is absent if there are none. */
+  readonly missing_keys?: readonly MissingKeyDto[];
   /** The jobs that expired, or died and were removed, largest group first. It is absent if there are none. */
   readonly dropped?: readonly DroppedJobsDto[];
   /** How many deaths the workers recorded in the last 24 hours, including jobs that were deleted or retried. It is absent unless it exceeds `last_day`. */
@@ -357,4 +359,10 @@ export class ActivityQueryDto {
   /** How far back the figures go. Default: `hour`. */
   @IsIn(['hour', 'day', 'week'])
   readonly range?: 'hour' | 'day' | 'week';
+}
+
+export interface MissingKeyDto {
+  readonly queue: string;
+  readonly type: string;
+  readonly key_id: string;
 }

@@ -1,5 +1,5 @@
 // These problems leave neither a dead job nor a retrying one behind.
-import type { DroppedJobsDto, OverdueRunsDto, UndoneJobsDto } from '../monitoring/stats.dto.js';
+import type { DroppedJobsDto, MissingKeyDto, OverdueRunsDto, UndoneJobsDto } from '../monitoring/stats.dto.js';
 import { count, duration, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 
@@ -10,11 +10,12 @@ export function isDropping({ jobs: lost, done }: Pick<DroppedJobsDto, 'jobs' | '
   return lost >= DROPPING.jobs && lost > (lost + done) * DROPPING.share;
 }
 
-/** Describes up to `max` types with overdue runs, as many that lose jobs, and as many whose failures were undone. */
+/** Describes up to `max` types each with a missing key, overdue runs, lost jobs and undone failures. */
 export function silentProblems({ now, errors }: Pick<Facts, 'now' | 'errors'>, max = Infinity): Problem[] {
-  const { overdue_runs: overdue = [], dropped = [], undone = [] } = errors ?? {};
+  const { missing_keys: keys = [], overdue_runs: overdue = [], dropped = [], undone = [] } = errors ?? {};
   const losses = dropped.filter(isDropping).slice(0, max);
   return [
+    ...keys.slice(0, max).map(missingKey),
     ...overdue.slice(0, max).map(overdueRuns),
     ...losses.map((loss) => droppedJobs(loss, now)),
     ...undone.slice(0, max).map((failures) => undoneJobs(failures, now)),
@@ -25,6 +26,11 @@ export function silentProblems({ now, errors }: Pick<Facts, 'now' | 'errors'>, m
 export function expiryNote(dropped: readonly DroppedJobsDto[] = []): string | null {
   const expired = dropped.reduce((sum, loss) => sum + (loss.reason === 'expired' ? loss.jobs : 0), 0);
   return expired === 0 ? null : `${jobs(expired)} expired in the last hour.`;
+}
+
+function missingKey({ queue, type, key_id: keyId }: MissingKeyDto): Problem {
+  const text = `They wait in ${queue} without using attempts. Add the key to the end of the workers' encryptionKeys or ORCHD_ENCRYPTION_KEYS.`;
+  return { tone: 'dead', title: `Jobs of type ${type} cannot run without the encryption key ${keyId}`, text, shows: 'workers' };
 }
 
 function overdueRuns({ type, runs, id, quiet_ms: quietMs, usual_ms: usualMs, schedule }: OverdueRunsDto): Problem {

@@ -6,12 +6,13 @@ import { VERSION } from '../version.js';
 import { clockForTurns } from '../worker-pool/claim/turns.js';
 import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
+import { watchMissingKeys } from '../worker-pool/unreadable-jobs.js';
 import { FigureRecorder } from './figure-recorder.js';
 import { HistoryWriter } from './history-writer.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { PeerCount, type PeerPool } from './peers.js';
 import { deleteHeartbeat, POOL_TERMS, REPORTED, writeHeartbeat } from './process.js';
-import type { DeclaredSchedule, ProcessStatus, ReportedOptions, ReportedStep } from './process.js';
+import type { DeclaredSchedule, MissingKey, ProcessStatus, ReportedOptions, ReportedStep } from './process.js';
 import { quietRuns } from './quiet-runs.js';
 import { StorageLatency } from '../worker-pool/storage-latency.js';
 
@@ -124,6 +125,7 @@ class Heartbeat extends PeriodicService {
   protected readonly name = 'heartbeat';
   protected override readonly ticksAtStart = true;
   readonly #latency = new StorageLatency();
+  readonly #missingKeys: () => MissingKey[];
   /** One slow reading is only a hiccup, so the lower of two is reported. */
   #latenciesMs: readonly [latest: number, previous: number] = [0, 0];
   #startedAt: number | null = null;
@@ -135,6 +137,7 @@ class Heartbeat extends PeriodicService {
     private readonly source: HeartbeatSource,
   ) {
     super(settings);
+    this.#missingKeys = watchMissingKeys(settings);
   }
 
   /** It is null until the first heartbeat. */
@@ -190,6 +193,7 @@ class Heartbeat extends PeriodicService {
       busy: running.length,
       running: running.sort((a, b) => b.ranMs - a.ranMs).slice(0, REPORTED.jobs),
       quietRuns: quietRuns(this.source.active(), this.settings),
+      missingKeys: this.#missingKeys(),
       storageLatencyMs: Math.round(Math.min(...this.#latenciesMs)),
       memoryBytes: process.memoryUsage.rss(),
       ...(rateLimits.length > 0 && { rateLimits: Object.fromEntries(rateLimits) }),

@@ -26,6 +26,9 @@ export interface QuietRun extends Omit<RunningJob, 'ranMs'> {
   readonly quietMs: number;
 }
 
+/** @internal A process has released jobs of this queue and type, because it could not decrypt them. */
+export type MissingKey = Readonly<Record<'queue' | 'type' | 'keyId', string>>;
+
 /** What a process reports about itself in a heartbeat. A worker that uses the HTTP protocol cannot report the fields that can be null. */
 export interface ProcessStatus {
   /** The `owner` of the process's claims. */
@@ -49,6 +52,8 @@ export interface ProcessStatus {
   readonly running: readonly RunningJob[];
   /** @internal It is absent if there are none, for HTTP workers, and up to version 0.6.0. */
   readonly quietRuns?: readonly QuietRun[];
+  /** @internal It is absent if there are none, for HTTP workers, and up to version 0.11.0. */
+  readonly missingKeys?: readonly MissingKey[];
   /** The resident set size. */
   readonly memoryBytes: number | null;
   /** How long a write to the storage has taken at least, in the last 10 seconds. Version 0.5.0 does not report it. */
@@ -86,7 +91,7 @@ export interface HeartbeatTerms {
 export const POOL_TERMS: HeartbeatTerms = { missingAfterMs: 20_000, ttlMs: 30 * 60_000 };
 
 /** These limits keep a heartbeat within the size of a shared record. */
-export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20, quietRuns: 100 } as const;
+export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20, quietRuns: 100, missingKeys: 20 } as const;
 
 /** A step that was running at a heartbeat. It is a tuple, so that more of them fit. */
 export type ReportedStep = readonly [jobId: string, epoch: number, name: string, startedAt: number];
@@ -114,10 +119,10 @@ export interface HeartbeatRecord {
   readonly options?: ReportedOptions;
 }
 
-/** The schedules, the steps (oldest first), the types, the quiet runs and then the options take the room that the status leaves in the record. */
+/** The schedules, the steps (oldest first), the types, the quiet runs, the options and then the missing keys take the room that the status leaves. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
-  { types, quietRuns = [], ...reported }: ProcessStatus,
+  { types, quietRuns = [], missingKeys = [], ...reported }: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
   declared: readonly DeclaredSchedule[] = [],
@@ -137,12 +142,14 @@ export async function writeHeartbeat(
   const steps = running.toSorted((a, b) => a[3] - b[3]).filter(fits);
   const hasTypes = fits({ types });
   const quiet = quietRuns.filter(fits);
+  const hasOptions = fits({ options });
+  const hasKeys = missingKeys.length > 0 && fits({ missingKeys });
   const text = JSON.stringify({
-    status: { ...status, ...(hasTypes && { types }), ...(quiet.length > 0 && { quietRuns: quiet }) },
+    status: { ...status, ...(hasTypes && { types }), ...(quiet.length > 0 && { quietRuns: quiet }), ...(hasKeys && { missingKeys }) },
     missingAfterMs,
     ...(steps.length > 0 && { steps }),
     ...(schedules.length > 0 && { schedules }),
-    ...(fits({ options }) && { options }),
+    ...(hasOptions && { options }),
   });
   await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text, ttlMs });
 }
@@ -195,6 +202,10 @@ function isQuietRun(run: Partial<QuietRun> | null): run is QuietRun {
   return Number.isFinite(run?.quietMs) && [run?.id, run?.queue, run?.type].every((field) => typeof field === 'string');
 }
 
+function isMissingKey(key: Partial<MissingKey> | null): key is MissingKey {
+  return [key?.queue, key?.type, key?.keyId].every((field) => typeof field === 'string');
+}
+
 /** The age of a heartbeat comes from the storage's clock, so the clocks of the hosts need not agree. */
 export async function readProcesses(storage: StorageAdapter): Promise<FleetProcess[]> {
   const unreadable: FleetProcess[] = [];
@@ -206,9 +217,10 @@ export async function readProcesses(storage: StorageAdapter): Promise<FleetProce
   const readable = records.flatMap(({ value: { status, missingAfterMs }, ageMs }): FleetProcess[] => {
     if (!status?.queues) return [];
     const state = status.isShuttingDown || status.isStopped ? 'draining' : 'alive';
-    const { quietRuns, ...rest } = status;
+    const { quietRuns, missingKeys, ...rest } = status;
     const quiet = Array.isArray(quietRuns) && { quietRuns: quietRuns.filter(isQuietRun) };
-    return [{ ...rest, ...quiet, state: ageMs > missingAfterMs ? 'missing' : state, heartbeatAgeMs: ageMs }];
+    const keys = Array.isArray(missingKeys) && { missingKeys: missingKeys.filter(isMissingKey) };
+    return [{ ...rest, ...quiet, ...keys, state: ageMs > missingAfterMs ? 'missing' : state, heartbeatAgeMs: ageMs }];
   });
   if (unreadable.length === 0) return readable;
   return [...readable, ...unreadable].sort((a, b) => (recordName(a.id) < recordName(b.id) ? -1 : 1));
