@@ -6,10 +6,13 @@ import { streamUrl } from './adapters/remote/stream-url.js';
 import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contract/index.js';
 import { upgradeAdapter } from './compat/older-adapters.js';
 import { encryptedStorage } from './encryption/encrypted-storage.js';
+import { watchForForgottenKeys } from './encryption/forgotten-keys.js';
+import { readVariable } from './settings/setting-text.js';
 import {
   resolveEncryptionKeys,
   resolveLockWait,
   resolveStorageSettings,
+  STORAGE_SETTINGS,
   type PemSetting,
   type StorageSettings,
 } from './settings/storage.settings.js';
@@ -33,6 +36,8 @@ export function createStorage(settings: StorageSettings = {}): Promise<StorageAd
 export async function createStorageFor(owner: string, settings: StorageSettings): Promise<StorageAdapter> {
   const keys = resolveEncryptionKeys(settings);
   const storage = await createPlainStorage(owner, settings);
+  const hasSetting = keys.length > 0 || (settings.encryptionKeys ?? readVariable(process.env, STORAGE_SETTINGS.encryptionKeys)) != null;
+  watchForForgottenKeys(storage, hasSetting, settings.warn);
   return keys.length === 0 ? storage : encryptedStorage(storage, keys, settings);
 }
 

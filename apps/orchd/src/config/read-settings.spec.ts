@@ -31,7 +31,7 @@ describe('settings', () => {
       redact: [],
       keepAliveMs: 620_000,
       storage: 'wal',
-      encryptionKeys: ['none'],
+      encryptionKeys: undefined,
       dataDir: './data',
       fsync: 'always',
       walSegmentBytes: 16_777_216,

@@ -19,7 +19,8 @@ export interface HttpHost {
 }
 
 /** The validated settings of the service. `SETTING_TABLE` describes each of them. */
-export interface Settings extends StorageFlags {
+export interface Settings extends Omit<StorageFlags, 'encryptionKeys'> {
+  readonly encryptionKeys: readonly string[] | undefined;
   readonly port: number;
   readonly host: string;
   readonly apiTokens: readonly ApiToken[];

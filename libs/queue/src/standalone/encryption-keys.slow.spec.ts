@@ -50,7 +50,7 @@ describe('createQueue', () => {
     expect(await runJob(new MemoryStorageAdapter(), {})).toMatchObject(ENCRYPTED);
   });
 
-  it('stores plain text and a plain fingerprint without keys, and neither reads nor writes records of keys', async () => {
+  it('stores plain text and a plain fingerprint without keys, and uses no records of keys in memory', async () => {
     const adapter = new MemoryStorageAdapter();
     const spies = [jest.spyOn(adapter, 'listRecords'), jest.spyOn(adapter, 'changeRecord')];
     const fingerprint = createHash('sha256').update('{"id":"a","payload":"secret","type":"echo"}').digest('base64url');

@@ -3,7 +3,7 @@ import type { Cipher } from './cipher.js';
 import { KEY_RECORDS, NO_KEY } from './ciphertext.js';
 
 /** The name of the record with the time at which a process first encrypted. */
-const SINCE = 'since';
+export const SINCE = 'since';
 
 /** Keeps a process with unrelated keys from starting, because it would write values that no other process can read. */
 export class KeyCheck {
