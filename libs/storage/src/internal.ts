@@ -22,5 +22,5 @@ export { unfinishedMove } from './moving/unfinished-moves.js';
 export { isFilling, memoryWarning } from './contract/memory-warning.js';
 export { counterpartOf } from './contract/foreign-options.js';
 export { ENCRYPTED_PREFIX, isEncrypted, isUndecryptable, KEY_RECORDS, keyIdOf, mapMessages } from './encryption/ciphertext.js';
-export { UNDECRYPTABLE, undecryptable, usableBytes, type BriefSavedQuery } from './encryption/ciphertext.js';
 export { tokenPathWarning } from './settings/setting-slips.js';
+export { UNDECRYPTABLE, undecryptable, usableBytes, type BriefSavedQuery, type StopScheduleQuery } from './encryption/ciphertext.js';

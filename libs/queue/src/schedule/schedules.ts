@@ -1,6 +1,6 @@
 import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage/core';
 import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
-import { checkInteger, checkObject } from '@orchd/storage/internal';
+import { checkInteger, checkObject, type StopScheduleQuery } from '@orchd/storage/internal';
 import { readDeclaredSchedules, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { IgnoredOptions, rejectTransactions } from '../ignored-options.js';
@@ -150,7 +150,8 @@ export class Schedules {
 
   /**
    * Stops the schedule from enqueuing jobs until it is resumed. For a schedule that is declared in code, it also deletes the next job, unless
-   * that job is due or was moved. Such a pause survives deploys, but workers of version 0.7.0 or earlier ignore it. Rejects with `not_found`.
+   * that job is due or was moved. Such a pause survives deploys, but workers of version 0.7.0 or earlier ignore it. Rejects with `not_found`,
+   * or with `invalid_argument` if the schedule has a next run and its encryption key is missing.
    */
   pause(name: string): Promise<Schedule> {
     return this.#setPaused(name, true);
@@ -161,13 +162,14 @@ export class Schedules {
     return this.#setPaused(name, false);
   }
 
-  /** Deletes the schedule but not its jobs, and resolves with its last state. Rejects with `not_found` or `conflict`. */
+  /** Deletes the schedule but not its jobs, and resolves with its last state. Rejects with `conflict`, or like {@link pause}. */
   async delete(name: string, { ifVersion, ...others }: VersionOption = {}): Promise<Schedule> {
     refuseUnknownOptions('delete', others);
-    const { before } = await this.#change(name, (old) => {
+    const remove = (old: StoredSchedule | null): null => {
       assertVersion(name, mustExist(name, old), ifVersion);
       return null;
-    });
+    };
+    const { before } = await this.#change(name, remove, { toStop: true });
     return this.#describe(name, before!);
   }
 
@@ -194,7 +196,7 @@ export class Schedules {
   }
 
   async #setPaused(name: string, paused: boolean): Promise<Schedule> {
-    const found = mustExist(name, await this.#find(name));
+    const found = mustExist(name, await this.#find(name, { toStop: paused }));
     if (isDeclared(found)) {
       await this.#pauses[paused ? 'pause' : 'resume'](name, this.host.clock.wallMs());
       const schedule = await this.#describe(name, { ...found, paused });
@@ -203,7 +205,8 @@ export class Schedules {
     }
     const { after } = await this.#change(name, (stored, now) => {
       const old = mustExist(name, stored);
-      if (old.paused === paused) return old;
+      // A copy is stored again, which encrypts it with the current key.
+      if (old.paused === paused) return this.host.storage.capabilities.encryptionKeyIds ? { ...old } : old;
       return replanned({ ...old, paused, version: nextVersion(old, now) }, now);
     });
     return this.#describe(name, after);
@@ -244,10 +247,14 @@ export class Schedules {
   }
 
   /** Applies a change with compare-and-set, and starts over if another write came first. */
-  async #change<T extends StoredSchedule | null>(name: string, decide: (old: StoredSchedule | null, now: number) => T) {
+  async #change<T extends StoredSchedule | null>(
+    name: string,
+    decide: (old: StoredSchedule | null, now: number) => T,
+    query?: StopScheduleQuery,
+  ) {
     const { storage, clock } = this.host;
     for (let tries = 0; tries < MAX_TRIES; tries++) {
-      const record = await this.#record(name);
+      const record = await this.#record(name, query);
       if (record === undefined && name.includes(':') && (await this.#declared(REUSE_HEARTBEATS_MS)).has(name))
         throw new InvalidArgumentError('name', `${name} is declared in its handler's code. Change it there, or pause it`);
       const before = record === undefined ? null : decodeSchedule(record);
@@ -262,17 +269,18 @@ export class Schedules {
     throw new OrchdError('storage_busy', `the schedule ${name} is being changed by too many callers at once`);
   }
 
-  async #find(name: string): Promise<StoredSchedule | null> {
-    const record = await this.#record(name);
+  async #find(name: string, query?: StopScheduleQuery): Promise<StoredSchedule | null> {
+    const record = await this.#record(name, query);
     if (record !== undefined) return decodeSchedule(record);
     return name.includes(':') ? ((await this.#declaredWithPauses()).get(name) ?? null) : null;
   }
 
-  async #record(name: string): Promise<ScheduleRecord | undefined> {
+  async #record(name: string, query?: StopScheduleQuery): Promise<ScheduleRecord | undefined> {
     if (typeof name !== 'string') throw new InvalidArgumentError('name', 'must be a string');
     // The name of a declared schedule can be longer than the storage accepts.
     if (name.includes(':') && !SCHEDULE_PATTERN.test(name)) return undefined;
-    return (await this.host.storage.schedules({ name }))[0];
+    const { storage } = this.host;
+    return (await storage.schedules({ name, ...(storage.capabilities.encryptionKeyIds && query) }))[0];
   }
 
   async #declaredWithPauses(): Promise<Map<string, StoredSchedule>> {

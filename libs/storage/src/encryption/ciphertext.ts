@@ -1,5 +1,6 @@
 // What a process needs to know about encrypted values, even if it has no keys. FORMAT.md describes them.
-import { InvalidArgumentError, type JobRecord, type RecordedError, type SavedQuery, type StorageCapabilities } from '../contract/index.js';
+import { InvalidArgumentError } from '../contract/index.js';
+import type { JobRecord, RecordedError, SavedQuery, ScheduleQuery, StorageCapabilities } from '../contract/index.js';
 
 /** Matches the prefix of an encrypted value, and captures the id of its key. */
 export const ENCRYPTED_PREFIX = '^enc1z?:([\\w-]{8}):';
@@ -12,6 +13,8 @@ export const NO_KEY = 'none';
 
 /** With `brief`, a caller of `saved` declares that it reads no text. Nothing is then decrypted, so the call needs no key. */
 export type BriefSavedQuery = SavedQuery & { readonly brief?: boolean };
+/** With `toStop`, `schedules` rejects instead of omitting an unreadable schedule that has a next run, because other processes may run it. */
+export type StopScheduleQuery = ScheduleQuery & { readonly toStop?: boolean };
 
 export const SALT_BYTES = 16;
 export const TAG_BYTES = 16;

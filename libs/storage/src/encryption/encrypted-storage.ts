@@ -3,7 +3,7 @@ import { hasCode, InvalidArgumentError, systemClock } from '../contract/index.js
 import type { StorageAdapter, StorageCapabilities, StorageHealth } from '../contract/index.js';
 import type { StorageSettings } from '../settings/storage.settings.js';
 import { Cipher } from './cipher.js';
-import { fieldsOf, undecryptable } from './ciphertext.js';
+import { fieldsOf } from './ciphertext.js';
 import { jobMethods } from './job-methods.js';
 import { KeyCheck } from './key-check.js';
 import { sharedMethods } from './shared-methods.js';
@@ -46,9 +46,7 @@ export function encryptedStorage(
       if (createdAt <= check.encryptedSince) return;
       warnHourly(`a '${type}' job was stored in plain text after encryption was switched on. Does its producer have encryptionKeys?`);
     }),
-    ...sharedMethods(adapter, cipher, ({ name, text }) =>
-      warnHourly(`the schedule '${name}' does not run here: ${undecryptable('its definition', text).problem}`),
-    ),
+    ...sharedMethods(adapter, cipher, warnHourly),
   };
 
   function whileChecking(health: StorageHealth): StorageHealth {

@@ -3,7 +3,7 @@ import { checkScheduleChange } from '../contract/arguments.js';
 import { DEATH_NOTICES, LIMITS, type JobRecord, type ScheduleRecord, type StorageAdapter } from '../contract/index.js';
 import { checkBroadcast, checkRecordChange } from '../contract/shared-records.js';
 import type { Cipher } from './cipher.js';
-import { fieldsOf, isEncrypted, KEY_RECORDS } from './ciphertext.js';
+import { fieldsOf, isEncrypted, KEY_RECORDS, keyIdOf, undecryptable, type StopScheduleQuery } from './ciphertext.js';
 import { decryptJob } from './job-methods.js';
 
 export type SharedMethods = Pick<
@@ -22,7 +22,7 @@ export const READABLE_RECORDS: ReadonlySet<string> = new Set([
   KEY_RECORDS,
 ]);
 
-export function sharedMethods(adapter: StorageAdapter, cipher: Cipher, onUnreadable: (schedule: ScheduleRecord) => void): SharedMethods {
+export function sharedMethods(adapter: StorageAdapter, cipher: Cipher, warn: (message: string) => void): SharedMethods {
   /** A record that cannot be decrypted is passed on, so that pages keep their length. */
   function decryptRecord(kind: string, text: string): string {
     if (kind !== DEATH_NOTICES.kind || isEncrypted(text)) return cipher.decrypt(text) ?? text;
@@ -34,15 +34,16 @@ export function sharedMethods(adapter: StorageAdapter, cipher: Cipher, onUnreada
     }
   }
 
-  async function schedules(query: Parameters<StorageAdapter['schedules']>[0] = {}): Promise<ScheduleRecord[]> {
+  async function schedules({ toStop, ...query }: StopScheduleQuery = {}): Promise<ScheduleRecord[]> {
     const readable: ScheduleRecord[] = [];
     // A short page would be taken for the last one.
     for (let { after, limit } = query; ;) {
       const page = await adapter.schedules({ ...query, after, limit });
       for (const schedule of page) {
         const text = cipher.decrypt(schedule.text);
-        if (text === undefined) onUnreadable(schedule);
-        else readable.push({ ...fieldsOf(schedule), text });
+        if (text !== undefined) readable.push({ ...fieldsOf(schedule), text });
+        else if (toStop && schedule.dueAt !== null) throw undecryptable(`the schedule '${schedule.name}'`, schedule.text);
+        else warn(`the schedule '${schedule.name}' does not run here: ${undecryptable('its definition', schedule.text).problem}`);
       }
       if (page.length !== limit || readable.length === query.limit) return readable;
       [after, limit] = [page.at(-1)!.name, query.limit! - readable.length];
@@ -58,7 +59,12 @@ export function sharedMethods(adapter: StorageAdapter, cipher: Cipher, onUnreada
       const next = change.next && { ...change.next, text: cipher.encrypt('next.text', change.next.text, LIMITS.scheduleText) };
       const [stored] = await adapter.schedules({ name: change.name });
       if (((stored && cipher.decrypt(stored.text)) ?? null) !== change.expected) return false;
-      return adapter.changeSchedule({ ...change, expected: stored?.text ?? null, next });
+      const isChanged = await adapter.changeSchedule({ ...change, expected: stored?.text ?? null, next });
+      if (isChanged && change.expected === null && stored?.dueAt === null && next?.dueAt != null) {
+        const cause = `put replaced it, because it could not be decrypted (key ${keyIdOf(stored.text)})`;
+        warn(`the schedule '${change.name}' was paused or finished, and now runs again: ${cause}. Pause it if it should not run`);
+      }
+      return isChanged;
     },
 
     async listRecords(kind, query) {

@@ -1,0 +1,36 @@
+import { MixedFleet, NAMES_THE_SETTING } from './missing-key.fixture.js';
+import type { Queue } from './standalone/create-queue.js';
+
+const REQUEST = { type: 'bill', everyMs: 5000 };
+let fleet: MixedFleet;
+let keyed: Queue;
+let blind: Queue;
+
+beforeEach(async () => {
+  fleet = new MixedFleet('a missing key');
+  keyed = await fleet.keyed();
+  blind = await fleet.blind();
+});
+afterEach(() => fleet.close());
+
+it.each(['pause', 'resume'] as const)('encrypts a schedule again on a repeated %s, and changes nothing else', async (method) => {
+  await blind.schedules.put('plan', REQUEST);
+  const before = await blind.schedules[method]('plan');
+  expect(await keyed.schedules[method]('plan')).toEqual(before);
+  expect((await fleet.storage.schedules())[0]!.text).toContain(keyed.internals.storage.capabilities.encryptionKeyIds![0]);
+});
+
+it.each(['pause', 'delete'] as const)('reports the missing key on %s only if the schedule has a next run', async (method) => {
+  await keyed.schedules.put('plan', REQUEST);
+  await expect(blind.schedules[method]('plan')).rejects.toMatchObject(NAMES_THE_SETTING);
+  expect(await blind.schedules.get('plan')).toBeNull();
+  await keyed.schedules.pause('plan');
+  await expect(blind.schedules[method]('plan')).rejects.toMatchObject({ code: 'not_found' });
+});
+
+it('warns when put restarts a stopped schedule that it cannot read', async () => {
+  for (const name of ['active', 'stopped']) await keyed.schedules.put(name, REQUEST);
+  await keyed.schedules.pause('stopped');
+  for (const name of ['active', 'stopped', 'stopped']) expect(await blind.schedules.put(name, REQUEST)).toMatchObject({ paused: false });
+  expect(fleet.warnings.filter((line) => line.includes('runs again'))).toEqual([expect.stringContaining("'stopped'")]);
+});
