@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createStorage } from 'orchd/storage';
 import { Guide } from '../harness/guide.js';
-import { command, describeWith, JobClient, listAll, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { command, describeWith, eventually, JobClient, listAll, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 
 jest.setTimeout(300_000);
@@ -40,7 +40,15 @@ function writeHandlers(directory: string, ledger: string): void {
       return { card };
     }`;
   writeFileSync(join(directory, 'order.mjs'), order);
-  writeFileSync(join(directory, 'broken.mjs'), "export const type = 'broken'; export function handle() { throw new Error('declined'); }");
+  const shipment = `
+    import { appendFileSync, existsSync } from 'node:fs';
+    export const type = 'shipment';
+    export async function handle({ payload }, ctx) {
+      await ctx.step('charge', () => appendFileSync(${JSON.stringify(ledger)}, payload + '\\n'));
+      if (payload === 'card-sleeping') await ctx.sleep('pack', 3_600_000);
+      if (!existsSync(${JSON.stringify(`${ledger}.fixed`)})) throw new Error('no carrier');
+    }`;
+  writeFileSync(join(directory, 'shipment.mjs'), shipment);
   const rare = "export const type = 'report', options = { schedules: { rare: { cron: '0 0 29 2 *', payload: 'card-report' } } };";
   writeFileSync(join(directory, 'report.mjs'), `${rare} export function handle() {}`);
 }
@@ -74,9 +82,11 @@ describeWith([REDIS], 'changing keys under load', () => {
     const started: ServiceProcess[] = [];
     const cards: string[] = [];
 
-    function start(keys?: string): Promise<ServiceProcess> {
+    function start(keys?: string, ...others: string[]): Promise<ServiceProcess> {
       const env = keys === undefined ? {} : { ORCHD_ENCRYPTION_KEYS: keys.replace(/[AB]/g, (name) => KEYS[name]!) };
-      started.push(services.launchBare({ flags: [...flags, '--remote-types', 'order', '--queues', `default,own-${started.length}`], env }));
+      started.push(
+        services.launchBare({ flags: [...flags, ...others, '--remote-types', 'order', '--queues', `default,own-${started.length}`], env }),
+      );
       return started.at(-1)!.ready();
     }
 
@@ -104,10 +114,10 @@ describeWith([REDIS], 'changing keys under load', () => {
     }
 
     /** Runs a command that the guide gives in its text. */
-    function follow(prefix: string, values: Record<string, string> = {}): Promise<string> {
+    function follow(prefix: string, values: Record<string, string> = {}, { url } = service): Promise<string> {
       const line = guide.section('Retiring a key').quote(new RegExp(`\`(orchd ${prefix}[^\`]*)\``));
       const filled = line.replace(/\b[A-Z]+\b/g, (word) => values[word]!);
-      return shell(filled.includes('--all') ? `${filled} --yes` : filled, { ORCHD_URL: service.url });
+      return shell(filled.includes('--all') ? `${filled} --yes` : filled, { ORCHD_URL: url });
     }
 
     /** Resolves with the ids of the keys that the stored payloads and schedules need. */
@@ -125,8 +135,11 @@ describeWith([REDIS], 'changing keys under load', () => {
     expect(keyA).toBeDefined();
 
     // These would outlive the old key without the steps of the guide.
-    const dead = await new JobClient(service).accepted({ type: 'broken', payload: 'card-dead', max_attempts: 1 });
+    const dead = await new JobClient(service).accepted({ type: 'shipment', payload: 'card-dead', max_attempts: 1 });
     await new JobClient(service).reached(dead, 'dead');
+    const sleeping = await new JobClient(service).accepted({ type: 'shipment', payload: 'card-sleeping' });
+    await new JobClient(service).reached(sleeping, 'delayed');
+    cards.push('card-dead', 'card-sleeping');
     const schedule = { type: 'report', payload: 'card-schedule', cron: '0 0 29 2 *' };
     for (const name of ['active', 'paused'])
       expect((await service.call('PUT', `/schedules/${name}`, { json: schedule })).body).toMatchObject({ name });
@@ -134,21 +147,40 @@ describeWith([REDIS], 'changing keys under load', () => {
 
     const [first, second, retired] = deploysOf('Rotate');
     await deploy(first!);
-    await deploy(second!);
+    const [outdated] = await Promise.all([start(first, '--role', 'api'), deploy(second!)]);
     const TIME = new Date().toISOString();
     await order(service, service);
+    const missed = await new JobClient(outdated).accepted({ type: 'order', payload: { card: 'card-missed' } });
+    cards.push('card-missed');
+    await Promise.all([new JobClient(service).reached(missed, 'done'), outdated.stop()]);
 
     const nextRun = (await listAll(service)).find(({ type }) => type === 'report')!.id;
     const listed = await follow('jobs list', { TIME });
     expect(listed).toContain(nextRun);
+    writeFileSync(`${ledger}.fixed`, '');
+    await follow('jobs retry', { ID: dead });
+    await new JobClient(service).reached(dead, 'done');
     // This stands in for the day after which done jobs are deleted.
     await shell(`orchd jobs delete --all --yes --state done --before ${TIME}`, { ORCHD_URL: service.url });
-    await follow('jobs start-over', { ID: dead });
     await follow('jobs delete --all', { TIME });
     await follow('jobs delete ID', { ID: nextRun });
-    expect(await follow('jobs list', { TIME })).not.toMatch(/order|broken|report/);
-    for (const action of ['pause', 'resume']) await follow(`schedules ${action}`, { NAME: 'active' });
-    for (const action of ['resume', 'pause']) await follow(`schedules ${action}`, { NAME: 'paused' });
+    const remaining = await follow('jobs list', { TIME });
+    expect(remaining.match(/order|shipment|report/g)).toEqual(['shipment']);
+    expect(remaining).toContain(sleeping);
+    await service.post(`/jobs/${sleeping}/run`);
+    await new JobClient(service).reached(sleeping, 'done');
+    await follow('jobs delete ID', { ID: sleeping });
+    await follow('schedules resume', { NAME: 'active' });
+
+    const rehearsal = await start(retired, '--role', 'api');
+    const rows = (await follow('jobs list --excerpt', { N: '100000' }, rehearsal)).split('\n');
+    expect(rows.filter((row) => row.includes('[cannot be decrypted]'))).toEqual([expect.stringContaining(missed)]);
+    await follow('schedules list', {}, rehearsal);
+    await rehearsal.stop();
+    expect(rehearsal.log.filter(({ msg }) => msg.includes('decrypt'))).toMatchObject([{ msg: expect.stringContaining("'paused'") }]);
+    started.pop();
+    await follow('jobs delete ID', { ID: missed });
+    await follow('schedules pause', { NAME: 'paused' });
     await deploy(retired!);
 
     const [keyB, ...others] = await storedKeyIds();
@@ -158,8 +190,14 @@ describeWith([REDIS], 'changing keys under load', () => {
     expect(await follow('schedules list')).toMatch(/active[^]*paused/);
     const kept = (await listAll(service)).filter(({ type }) => type !== 'order');
     const jobs = await Promise.all(kept.map(({ id }) => new JobClient(service).get(id)));
-    expect(jobs.map(({ payload }) => payload).toSorted()).toEqual(['card-dead', 'card-report']);
+    expect(jobs.map(({ payload }) => payload).toSorted()).toEqual(['card-report']);
+    expect((await service.call('GET', '/schedules/paused')).body).toMatchObject({ paused: true });
     expect(readFileSync(ledger, 'utf8').trim().split('\n').toSorted()).toEqual(cards.toSorted());
     expect(started.flatMap(({ log }) => log).filter(({ msg }) => msg.includes('decrypt'))).toEqual([]);
+
+    const deliberate = await start('none', '--role', 'api');
+    const forgetful = await start(undefined, '--role', 'api');
+    await eventually('the warning about plain text', () => forgetful.log.some(({ msg }) => msg.includes('stores plain text')));
+    expect(JSON.stringify(deliberate.log)).not.toContain('stores plain text');
   });
 });
