@@ -18,6 +18,9 @@ it.each(['pause', 'resume'] as const)('encrypts a schedule again on a repeated %
   const before = await blind.schedules[method]('plan');
   expect(await keyed.schedules[method]('plan')).toEqual(before);
   expect((await fleet.storage.schedules())[0]!.text).toContain(keyed.internals.storage.capabilities.encryptionKeyIds![0]);
+  const stored = await fleet.storage.schedules();
+  await keyed.schedules[method]('plan');
+  expect(await fleet.storage.schedules()).toEqual(stored);
 });
 
 it.each(['pause', 'delete'] as const)('reports the missing key on %s only if the schedule has a next run', async (method) => {

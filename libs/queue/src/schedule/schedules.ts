@@ -205,8 +205,9 @@ export class Schedules {
     }
     const { after } = await this.#change(name, (stored, now) => {
       const old = mustExist(name, stored);
-      // A copy is stored again, which encrypts it with the current key.
-      if (old.paused === paused) return this.host.storage.capabilities.encryptionKeyIds ? { ...old } : old;
+      // A copy is stored again, which encrypts it with the current key. The token of a `remote` client may not allow that write.
+      const { encryptionKeyIds, kind } = this.host.storage.capabilities;
+      if (old.paused === paused) return encryptionKeyIds && kind !== 'remote' ? { ...old } : old;
       return replanned({ ...old, paused, version: nextVersion(old, now) }, now);
     });
     return this.#describe(name, after);

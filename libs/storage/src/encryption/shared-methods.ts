@@ -59,6 +59,9 @@ export function sharedMethods(adapter: StorageAdapter, cipher: Cipher, warn: (me
       const next = change.next && { ...change.next, text: cipher.encrypt('next.text', change.next.text, LIMITS.scheduleText) };
       const [stored] = await adapter.schedules({ name: change.name });
       if (((stored && cipher.decrypt(stored.text)) ?? null) !== change.expected) return false;
+      // Applications repeat `resume` at each start, which must not write unless the key has changed, because the storage may be full.
+      const isSame = stored && next && change.next?.text === change.expected && next.dueAt === stored.dueAt;
+      if (isSame && keyIdOf(next.text) === keyIdOf(stored.text)) return true;
       const isChanged = await adapter.changeSchedule({ ...change, expected: stored?.text ?? null, next });
       if (isChanged && change.expected === null && stored?.dueAt === null && next?.dueAt != null) {
         const cause = `put replaced it, because it could not be decrypted (key ${keyIdOf(stored.text)})`;
