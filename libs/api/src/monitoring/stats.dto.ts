@@ -361,6 +361,7 @@ export class ActivityQueryDto {
   readonly range?: 'hour' | 'day' | 'week';
 }
 
+/** Jobs that wait, because no worker can decrypt them. */
 export interface MissingKeyDto {
   readonly queue: string;
   readonly type: string;

@@ -174,6 +174,18 @@ describe('closeWhenEmpty', () => {
       ['counts the jobs of a batch', { handleBatch: never, batch: { size: 2, waitMs: 5000 } }, dead, true],
       ['does not undo it', { handle: undoable, cancelOnFailure: true, onCancel: job }, dead, true],
       ['does not requeue with atMostOnce', { handle: never, atMostOnce: true }, { state: 'dead', requeues: 0 }, true],
+      [
+        'counts only the run that saves no step',
+        (_: unknown, ctx: WorkflowContext) => ctx.step('a', () => 1).then(never),
+        { requeues: 1, releases: 1 },
+        true,
+      ],
+      [
+        'does not count a run that saves a cursor',
+        (_: unknown, ctx: WorkflowContext) => ctx.save(Date.now()).then(never),
+        { requeues: 0, releases: 2 },
+        true,
+      ],
       ['uses no requeue for a stop between steps', stepwise, { state: 'ready', requeues: 0, releases: 2 }, true],
     ])('%s', async (_, handler, expected, requeueUnfinished) => {
       await enqueue([{ type: 'job', id: 'a', maxRequeues: 1 }]);

@@ -15,7 +15,8 @@ export interface CloseWhenEmptyOptions {
   readonly withinMs?: number;
   /**
    * Counts a job that is still running after `shutdownGraceMs` toward its `maxRequeues`, as if the process had been killed. Otherwise, a job
-   * that is too long for a run starts again in every run. A workflow that stops between steps uses no requeue. Default: false.
+   * that is too long for a run starts again in every run. A job that has saved a step or a cursor in this run, or that stops between
+   * steps, uses no requeue. Default: false.
    */
   readonly requeueUnfinished?: boolean;
 }

@@ -75,6 +75,8 @@ export class Delivery implements ContextPort {
   wasBlocked = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
+  /** Whether the handler has saved a step or a cursor, so that the next delivery starts further on. */
+  hasAdvanced = false;
   /** The longest silence that a heartbeat of the process has reported for this run. */
   longestQuietMs = 0;
   /** How many of the job's releases were sleeps or waits for children or signals. It is known once the handler has read its steps. */

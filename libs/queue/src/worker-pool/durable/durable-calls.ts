@@ -84,6 +84,7 @@ export class DurableCallHandler {
     },
     saveStep: async (delivery, { key, text, transaction, place }) => {
       delivery.times.saved(key);
+      delivery.hasAdvanced ||= key.startsWith('step') || key.startsWith('cursor');
       if (delivery.cancelRequested && key.startsWith('cursor')) delivery.times.awaitsCursor = false;
       // A retry of the job has given the step new attempts, which have their own start.
       if (key.startsWith('attempts') && readStep(key, text).json === '') delivery.times.forget(key);

@@ -251,7 +251,7 @@ export class Settler {
     if (reason === 'shutdown') {
       if (this.#isSpent(delivery)) return this.#fail(delivery, INTERRUPTED);
       const counts = this.requeuesUnfinished && !delivery.isUncalled && !delivery.cancelRequested && !delivery.isCompleted;
-      return counts ? this.#requeue(delivery, UNFINISHED, 'unsaved') : this.#handBack(delivery, 0, releaseAfter);
+      return counts && !delivery.hasAdvanced ? this.#requeue(delivery, UNFINISHED, 'unsaved') : this.#handBack(delivery, 0, releaseAfter);
     }
     if (reason === 'cancelled') {
       // A crash of the storage can lose the cancellation, and a released job would then start again.
