@@ -92,7 +92,7 @@ describe('the examples in the docs', () => {
 });
 
 describe.each([
-  ['docs/README.md', MANUAL.filter((page) => !/^docs\/internals\/(?!README)/.test(page)), 30],
+  ['docs/README.md', MANUAL.filter((page) => !/^docs\/(internals|upgrading)\/(?!README)/.test(page)), 30],
   ['docs/internals/README.md', pagesIn('docs/internals'), 3],
   ['docs/upgrading/README.md', pagesIn('docs/upgrading'), 7],
   ['docs/adr/README.md', pagesIn('docs/adr'), 30],
