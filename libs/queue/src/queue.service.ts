@@ -1,4 +1,4 @@
-import { checkNewJob, InvalidArgumentError, JOB_STATES, OrchdError, requireCapability, systemClock } from '@orchd/storage/core';
+import { InvalidArgumentError, JOB_STATES, OrchdError, requireCapability, systemClock } from '@orchd/storage/core';
 import type {
   EnqueueOutcome,
   GroupList,
@@ -163,18 +163,7 @@ export class QueueService {
       clock: pool?.clock ?? systemClock,
       handlers: () => this.#jobs.handlers(),
       isRemoteType: (type) => registry.remoteTypes.has(type),
-      check: async (request) => {
-        const prepared = (await this.#jobs.prepare(request))?.value ?? request;
-        try {
-          checkNewJob(this.#jobs.create(prepared, request));
-        } catch (error) {
-          // A worker may have the handler, the queue or the `groupLimit` that this process lacks.
-          const reported = await defaults.reportedFor(prepared).catch(() => null);
-          if (!reported || request.defaults) throw error;
-          checkNewJob(this.#jobs.create(reported.request, request));
-        }
-        return prepared;
-      },
+      check: (request) => defaults.check(request),
       requestOf: (name, schedule) => defaults.requestOf(name, schedule, (problem) => this.#log.warn(`schedule '${name}': ${problem}`)),
       enqueue: (request, sentAs) => this.enqueue(request, { sentAs }),
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),

@@ -1,4 +1,4 @@
-import type { Clock, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
+import { checkNewJob, type Clock, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage/core';
 import type { JobFactory } from '../enqueue/job-factory.js';
 import { readLivingHeartbeats, type HeartbeatRecord, type ReportedOptions } from '../fleet/process.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
@@ -39,6 +39,20 @@ export class FleetDefaults {
       groups: [...this.#groups],
       runsStored: !this.storage.capabilities.maintained,
     };
+  }
+
+  /** Validates the job of a stored schedule, and resolves with the prepared request. */
+  async check(request: JobRequest): Promise<JobRequest> {
+    const prepared = (await this.jobs.prepare(request))?.value ?? request;
+    try {
+      checkNewJob(this.jobs.create(prepared, request));
+    } catch (error) {
+      // A worker may have the handler, the queue or the `groupLimit` that this process lacks.
+      const reported = await this.reportedFor(prepared).catch(() => null);
+      if (!reported || request.defaults) throw error;
+      checkNewJob(this.jobs.create(reported.request, request));
+    }
+    return prepared;
   }
 
   /** Resolves with the request for an extra job of a schedule, with the options that a regular run gets. */
