@@ -46,6 +46,7 @@ const OPTIONS = {
   // Links to source lines would change with every commit.
   disableSources: true,
   excludeExternals: true,
+  excludeInternal: true,
   excludePrivate: true,
   excludeProtected: false,
   sort: ['kind', 'source-order'],

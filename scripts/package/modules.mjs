@@ -46,11 +46,16 @@ async function convert(name) {
       const text = withPublishedImports(patch(readFileSync(join(from, file), 'utf8'), SOURCE_MAP, '', target), target);
       const output = file.endsWith('.js')
         ? requirementsCheck(target, name, needed) + (await commonJs(text, target)) + tracingHint(target)
-        : text;
+        : withInternalsDeprecated(text);
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, output);
     }),
   );
+}
+
+/** Editors ignore `@internal`, but strike out what is deprecated. Removing the declarations would break programs that use them. */
+function withInternalsDeprecated(text) {
+  return text.replaceAll(/(?<=\* )@internal\b/g, '@deprecated Internal to orchd. @internal');
 }
 
 /** The workspace's packages are published as one. Each import of one of them gets the name that the same file has there. */

@@ -73,6 +73,13 @@ describe('the package, installed from its tarball', () => {
     expect(links.filter(({ target }) => !existsSync(join(app.orchd, target)))).toEqual([]);
   });
 
+  it('marks every internal declaration as deprecated, so that editors strike it out', () => {
+    const declarations = files.filter((file) => file.endsWith('.d.ts'));
+    const lines = declarations.flatMap((file) => readFileSync(join(app.orchd, file), 'utf8').match(/^.*@internal\b/gm) ?? []);
+    expect(lines.length).toBeGreaterThan(50);
+    expect(lines.filter((line) => !line.includes('@deprecated Internal to orchd.'))).toEqual([]);
+  });
+
   it('declares the dependencies of its modules, with the same versions', () => {
     const own = app.manifest;
     const asked = { ...own.dependencies, ...own.optionalDependencies, ...own.peerDependencies };
