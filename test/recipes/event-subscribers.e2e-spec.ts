@@ -1,11 +1,16 @@
 // The recipe for one event that starts several jobs, when the event is delivered again and a subscriber fails.
-import { afterEach, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, it } from '@jest/globals';
+import { transformSync } from '@swc/core';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import * as orchd from 'orchd';
 import { createTestQueue, type TestQueue, type TestQueueOptions } from 'orchd/testing';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { Guide } from '../harness/guide.js';
 
 interface Sample {
   readonly subscribers: orchd.JobDefinition<{ order: number }>[];
+  readonly event: (name: string, jobs: unknown[]) => (id: string, payload: object) => orchd.JobRequest[];
   readonly onOrderPaid: (event: object) => Promise<void>;
 }
 
@@ -15,7 +20,7 @@ const guide = new Guide('guides/unique-jobs.md').section('One event that starts 
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 
 let queue: TestQueue;
-afterEach(() => queue.close());
+afterEach(() => queue?.close());
 
 /** The CRM is down, so its job is dead after two attempts. `takeRuns` returns the runs since its last call. */
 async function open(options: TestQueueOptions = {}) {
@@ -76,4 +81,40 @@ it.each<[string, TestQueueOptions, number]>([
   expect(await takeRuns(2 * HOUR_MS)).toEqual([]);
   await onOrderPaid(EVENT);
   expect(await takeRuns()).toEqual(['receipt.send', 'stock.reserve']);
+});
+
+it('runs a subscriber for each of two events with the same id', async () => {
+  const { event, subscribers, takeRuns } = await open();
+  for (const name of ['paid', 'refunded', 'paid']) await queue.enqueueMany(event(name, subscribers.slice(0, 1))('4711', { order: 4711 }));
+  expect(await takeRuns()).toEqual(['receipt.send', 'receipt.send']);
+  expect((await queue.search({ meta: { event: 'refunded' } })).jobs).toHaveLength(1);
+});
+
+describePostgres('a publisher that is killed', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+  afterAll(() => server.stop());
+
+  async function jobsAfterKill(lastStatement: string): Promise<number> {
+    const publisher = `
+      ${transformSync(guide.source(), { jsc: { parser: { syntax: 'typescript' }, target: 'es2022' } }).code}
+      import { createQueue } from 'orchd';
+      import pg from 'pg';
+      const queue = await createQueue({ storage: 'postgres', postgresUrl: '${server.url()}' });
+      const transaction = new pg.Client('${server.url()}');
+      await transaction.connect();
+      await transaction.query('BEGIN');
+      await queue.enqueueMany(orderPaid('evt_1', { order: 4711 }), { transaction });
+      await transaction.query('${lastStatement}');
+      process.kill(process.pid, 'SIGKILL');`;
+    const running = promisify(execFile)(process.execPath, ['--input-type=module', '--eval', publisher], { cwd: import.meta.dirname });
+    await expect(running).rejects.toMatchObject({ signal: 'SIGKILL' });
+    return (await server.do('SELECT FROM orchd.job')).length;
+  }
+
+  it('leaves no job before its commit, all jobs after it, and no more after a repeat', async () => {
+    expect([await jobsAfterKill('SELECT 1'), await jobsAfterKill('COMMIT'), await jobsAfterKill('COMMIT')]).toEqual([0, 3, 3]);
+  });
 });
