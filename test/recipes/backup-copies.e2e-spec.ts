@@ -30,11 +30,13 @@ const segmentsIn = (directory: string): string[] =>
     .sort();
 
 describeWith([command('rsync'), command('flock')], 'sending only the changed segments', () => {
-  const services = new ServiceFixture();
   let local: string;
   let remote: string;
   let queue: Queue;
   let runs: number;
+  // Hooks run in the order of their definition, and the queue must close before the fixture deletes its directory.
+  afterEach(() => queue.close());
+  const services = new ServiceFixture();
 
   beforeEach(async () => {
     local = services.folder();
@@ -45,7 +47,6 @@ describeWith([command('rsync'), command('flock')], 'sending only the changed seg
     writeFileSync(join(local, 'send.sh'), guide.source(0, 'sh'));
     queue = await createQueue({ dataDir: join(local, 'data'), walSegmentBytes: 65_536, log });
   });
-  afterEach(() => queue.close());
 
   async function shell(line: string, cwd: string, variables: NodeJS.ProcessEnv = {}): Promise<{ code: number | null; stderr: string }> {
     const PATH = `${join(local, 'bin')}:${process.env.PATH}`;
