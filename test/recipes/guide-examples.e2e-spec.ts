@@ -13,10 +13,11 @@ import { HostApplication } from '../http/host-application.js';
 
 jest.setTimeout(300_000);
 
-const services = new ServiceFixture();
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const queues: Pick<orchd.Queue, 'close'>[] = [];
 afterEach(() => Promise.all(queues.splice(0).map((queue) => queue.close())));
+// The fixture's hook deletes the data directories, so it must be defined after the one that closes the queues.
+const services = new ServiceFixture();
 
 async function open(options: testing.TestQueueOptions): Promise<testing.TestQueue> {
   const queue = await testing.createTestQueue({ ...options, log });

@@ -10,7 +10,6 @@ import { historyUpTo, importRelease } from '../harness/releases.js';
 const METHODS = ['on', 'pipe', 'createConnection', 'upgrade', 'query', 'sendCommand', 'startSession', 'entries'];
 const FIELDS = ['request', 'req', 'config', 'url', 'method', 'headers', 'redirects', 'value', 'params'];
 
-const orchd = new ServiceFixture();
 const warnings: string[] = [];
 const log = { debug: () => undefined, warn: (line: string) => warnings.push(line), error: (line: string) => warnings.push(line) };
 let queue: Queue;
@@ -18,6 +17,8 @@ afterEach(async () => {
   await queue.close();
   warnings.length = 0;
 });
+// The fixture's hook deletes the data directories, so it must be defined after the one that closes the queues.
+const orchd = new ServiceFixture();
 
 function generate(random: SeededRandom, depth: number): unknown {
   if (depth === 0) return random.pick([7, '/paid', null, { accept: '*/*' }, new URL('http://localhost/')]);

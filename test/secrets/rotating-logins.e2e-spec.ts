@@ -12,7 +12,6 @@ import { command, describeWith, eventually, ServiceFixture } from '../harness/in
 import { REDIS } from '../harness/redis.js';
 import { startPostgres, startRedis, type Login, type LoginServer } from './login-servers.js';
 
-const fixture = new ServiceFixture();
 const queues: Queue[] = [];
 const logged: string[] = [];
 const keep = (line: string) => logged.push(line);
@@ -25,6 +24,8 @@ afterEach(async () => {
   delete process.env.ORCHD_POSTGRES_URL_FILE;
   expect(logged.splice(0).join()).not.toContain('sesame');
 });
+// The fixture's hook deletes the data directories, so it must be defined after the one that closes the queues.
+const fixture = new ServiceFixture();
 
 async function newLogin(): Promise<Login> {
   const login = { user: `user_${++users}`, password: `sesame/@:%2F${users}` };
