@@ -8,6 +8,8 @@ import { decodeRecord, type JobReply } from '../schema/record-codec.js';
 const MAX_IDS = 64;
 /** This many concurrent reads are sent separately, so that Redis works on one while this process decodes another. */
 const UNSHARED_READS = 2;
+/** Jobs with larger values are slower in a shared reply, and make the other reads time out. Sharing pauses after such a job. */
+const LARGE_VALUE = 2 ** 16;
 
 type Reply = readonly [JobReply, children?: [open: number, done: number, dead: number, cancelled: number]] | Error | null;
 
@@ -15,13 +17,14 @@ type Reply = readonly [JobReply, children?: [open: number, done: number, dead: n
 export class JobReader {
   readonly #ids: string[] = [];
   #pendingReads = 0;
+  #readsSinceLargeJob = Infinity;
   #replies!: Promise<unknown>;
   #resolve!: (replies: Promise<unknown>) => void;
 
   constructor(private readonly runner: ScriptRunner) {}
 
   async get(id: string): Promise<JobRecord | null> {
-    const isShared = ++this.#pendingReads > UNSHARED_READS;
+    const isShared = ++this.#pendingReads > UNSHARED_READS && this.#readsSinceLargeJob >= MAX_IDS;
     const index = this.#ids.push(id) - 1;
     if (index === 0) this.#replies = new Promise((resolve) => (this.#resolve = resolve));
     if (!isShared || this.#ids.length === MAX_IDS) this.flush();
@@ -31,9 +34,12 @@ export class JobReader {
     if (!reply) return null;
     if (reply instanceof Error) throw translate(reply, 'read');
     const [job, children] = reply;
-    if (children === undefined) return decodeRecord(job);
+    const record = decodeRecord(job);
+    const isLarge = record.payload.length + (record.result?.length ?? 0) > LARGE_VALUE;
+    this.#readsSinceLargeJob = isLarge ? 0 : this.#readsSinceLargeJob + 1;
+    if (children === undefined) return record;
     const [open, done, dead, cancelled] = children;
-    return { ...decodeRecord(job), children: { open, done, dead, cancelled } };
+    return { ...record, children: { open, done, dead, cancelled } };
   }
 
   /** Sends the waiting reads. Call this before any other command, so that the command cannot overtake them. */

@@ -34,6 +34,12 @@ describeRedis('concurrent calls on Redis', () => {
     expect(await count('evalsha', async () => expect(await getAll(['missing', ...ids])).toEqual([undefined, ...ids]))).toBe(4);
   });
 
+  it('read separately after a large job, until 64 small ones have followed', async () => {
+    const ids = await fill(64);
+    await getAll(await fill(1, JSON.stringify('x'.repeat(100_000))));
+    expect([await count('evalsha', () => getAll(ids)), await count('evalsha', () => getAll(ids))]).toEqual([64, 3]);
+  });
+
   it('do not overtake an earlier get, even behind large jobs', async () => {
     const ids = await fill(5, JSON.stringify('x'.repeat(400_000)));
     const [found] = await Promise.all([getAll([...ids, 'new']), add(adapter, { id: 'new' }), adapter.deleteJob(ids[4]!)]);
