@@ -23,7 +23,7 @@ export interface OutboundResponse {
 
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const MAX_REDIRECTS = 5;
-const MAX_HEAD_MS = 5000;
+const MAX_PROBE_MS = 5000;
 /** This much of a response is kept as the result of the job. */
 const BODY_BYTES = 16 * 1024;
 /** These headers are not forwarded to another origin. */
@@ -76,7 +76,7 @@ function exchange({ method, url, headers, body }: OutboundRequest, signal: Abort
 
 /**
  * Behind a proxy that terminates TLS, a web server adds a missing slash with a redirect to `http`. An application that has handled the POST
- * can send the same redirect, but only the web server also sends it for a HEAD. Resolves with the `https` form of such a location.
+ * can send the same redirect, but usually not for a HEAD. Resolves with the `https` form of such a location.
  */
 async function secureLocation(request: OutboundRequest, location: string, signal: AbortSignal, deadline: number): Promise<string> {
   const { method, url } = request;
@@ -84,11 +84,17 @@ async function secureLocation(request: OutboundRequest, location: string, signal
   const { protocol, hostname, pathname, search } = new URL(location);
   if (protocol !== 'http:' || hostname !== url.hostname || pathname !== `${url.pathname}/` || search !== url.search) return location;
   const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !/^content-/i.test(name)));
-  // An unanswered HEAD must not make the job time out, because its retry would repeat the POST.
-  const idleMs = Math.max(1, Math.min(MAX_HEAD_MS, (deadline - performance.now()) / 4));
-  const head = await exchange({ method: 'HEAD', url, headers, body: null }, signal, idleMs).catch(() => null);
-  head?.destroy();
-  return head?.statusCode === 301 && head.headers.location === location ? Object.assign(new URL(url), { pathname }).href : location;
+  const probe = async (safeMethod: string): Promise<IncomingMessage | undefined> => {
+    // An unanswered probe must not make the job time out, because its retry would repeat the POST.
+    const idleMs = Math.max(1, Math.min(MAX_PROBE_MS, (deadline - performance.now()) / 4));
+    return (await exchange({ method: safeMethod, url, headers, body: null }, signal, idleMs).catch(() => undefined))?.destroy();
+  };
+  const head = await probe('HEAD');
+  if (head?.statusCode !== 301 || head.headers.location !== location) return location;
+  // An application may also add slashes to its pages. Its router then reports that the path without one accepts a POST.
+  const options = await probe('OPTIONS');
+  const acceptsPost = options !== undefined && options.statusCode! < 300 && options.headers.allow?.includes('POST');
+  return acceptsPost ? location : Object.assign(new URL(url), { pathname }).href;
 }
 
 /** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST, unless the endpoint has moved. */
