@@ -60,6 +60,8 @@ it.each([
   { password: 'tooShort', refresh_token: 'EXPIRED_LONG_AGO', authorization: 'Token expired' },
   { password: 'must have 8 characters', newPassword: '密码太短' },
   { authorization: 'declined', token: 'insufficient_scope', password: ['minLength'] },
+  { token: 'already_used', pushToken: ['DeviceNotRegistered', 'BadDeviceToken'], password: ['compromised', 'too_common'] },
+  { apiKey: 'quota_exceeded', authorization: 'pending', errors: { token: 'E1001' } },
   { token: 'USDC', fromToken: 'stETH', max_tokens: '4096' },
   { token_type: 'bearer', key: 'order-17', hasPassword: false, secret: '' },
 ])('keeps the reason in the response %j', (response) => {
