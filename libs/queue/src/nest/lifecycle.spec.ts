@@ -55,7 +55,10 @@ it('warns every minute about a hook that blocks the workers, until the hook foll
   expect(warnings.filter((line) => line.includes('hooks'))).toEqual(Array(3).fill(expect.stringContaining('this.workerPool.start()')));
 });
 
-async function compile(options = {}, providers: Provider[] = []) {
+afterEach(() => jest.restoreAllMocks());
+
+async function compile(options = {}, providers: Provider[] = [], NODE_ENV = 'production') {
+  jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV });
   pending.clear();
   const warnings: string[] = [];
   const imports = [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot(options)];
@@ -72,6 +75,12 @@ it('warns about an application that is not initialized, on a timer that lets the
   expect(app.get(WorkerPool).hasStarted).toBe(false);
   await app.init();
   expect(app.get(WorkerPool).hasStarted).toBe(true);
+  await app.close();
+});
+
+it('leaves no timer behind if a test only compiles its module', async () => {
+  const { app } = await compile({}, [], 'test');
+  expect(pending.size).toBe(0);
   await app.close();
 });
 
