@@ -33,6 +33,8 @@ export interface AuditPlan {
   readonly deadlineAt: number;
   /** Aborts when the user interrupts the run. */
   readonly interrupt: AbortSignal;
+  /** A trial is not recorded in the ledger. */
+  readonly isTrial?: boolean;
 }
 
 const READ_TIMEOUT_MS = 10_000;
@@ -61,7 +63,7 @@ export async function auditAll(plan: AuditPlan): Promise<Audit> {
       const delivery = await client.deliver(request, entry.target, { failed: () => (audit.broken = true) });
       if (delivery) {
         answeredAt = environment.now();
-        classify(audit, ledger, entry, delivery);
+        classify(audit, plan, entry, delivery);
       } else audit.unchecked.push(entry);
     }
     client.close();
@@ -76,10 +78,10 @@ export async function auditAll(plan: AuditPlan): Promise<Audit> {
   return audit;
 }
 
-function classify(audit: Audit, ledger: Ledger, entry: LedgerEntry, { answer, target }: Delivery): void {
+function classify(audit: Audit, { ledger, isTrial }: AuditPlan, entry: LedgerEntry, { answer, target }: Delivery): void {
   const job = answer.status === 200 ? readObject(answer.body) : undefined;
   if (answer.status === 404 || (job && job.id !== entry.id) || ledger.sharedIds.includes(entry)) {
-    ledger.audited(entry, target, { state: 'missing' });
+    if (!isTrial) ledger.audited(entry, target, { state: 'missing' });
     audit.lost.push(entry);
     return;
   }
@@ -92,7 +94,7 @@ function classify(audit: Audit, ledger: Ledger, entry: LedgerEntry, { answer, ta
   const attempts = count(job.attempts);
   const requeues = count(job.requeues);
   const wasFinal = entry.final;
-  ledger.audited(entry, target, { state, attempts, requeues });
+  if (!isTrial) ledger.audited(entry, target, { state, attempts, requeues });
   if (isFinal(state)) audit[state]++;
   else (wasFinal ? audit.undone : audit.unfinished).push(entry);
   audit.requeued += requeues;

@@ -8,6 +8,8 @@ export interface View {
   readonly at: number;
   /** The highest count of unfinished jobs among the reachable targets, or undefined if none has reported one. */
   readonly outstanding: number | undefined;
+  /** The number of delayed jobs in the latest response. */
+  readonly delayed: number;
   /** The number of targets that are unreachable or have not reported a count yet. */
   readonly silent: number;
   /** Whether every reachable target reports an empty queue. */
@@ -82,25 +84,26 @@ export class DrainWatch {
   private async poll(target: Watched, plan: WatchPlan, ended: AbortSignal, finish: (view: View) => void): Promise<void> {
     while (!ended.aborted) {
       const startedAt = this.environment.now();
-      const count = await readOutstanding(target.connection);
+      const { count, delayed = 0 } = await readOutstanding(target.connection);
       // A response that arrives after the watch has stopped must not affect the next watch.
       if (ended.aborted) return;
       target.count = count;
       if (count !== undefined) target.respondedAt = this.environment.now();
-      const view = this.view();
+      const view = this.view(delayed);
       plan.onView(view);
       if (plan.until(view)) return finish(view);
       await pause(Math.max(1, plan.everyMs - (this.environment.now() - startedAt)), ended);
     }
   }
 
-  private view(): View {
+  private view(delayed: number): View {
     const at = this.environment.now();
     const present = this.watched.filter(({ respondedAt }) => at - respondedAt < UNREACHABLE_MS);
     const counts = present.map(({ count }) => count);
     const known = counts.filter((count) => count !== undefined);
     return {
       at,
+      delayed,
       outstanding: known.length > 0 ? Math.max(...known) : undefined,
       silent: this.watched.length - known.length,
       empty: known.length > 0 && counts.every((count) => count === 0),
@@ -108,15 +111,15 @@ export class DrainWatch {
   }
 }
 
-/** Returns the number of ready, delayed and active jobs, or undefined if the target does not report them. */
-async function readOutstanding(connection: Connection): Promise<number | undefined> {
+/** `count` is the number of ready, delayed and active jobs. The result is empty if the target does not report them. */
+async function readOutstanding(connection: Connection): Promise<{ count?: number; delayed?: number }> {
   try {
     const answer = await connection.send(STATS);
-    if (answer.status !== 200) return undefined;
+    if (answer.status !== 200) return {};
     const { ready, delayed, active } = readObject(answer.body) ?? {};
     const count = Number(ready) + Number(delayed) + Number(active);
-    return Number.isFinite(count) ? count : undefined;
+    return Number.isFinite(count) ? { count, delayed: Number(delayed) } : {};
   } catch {
-    return undefined;
+    return {};
   }
 }

@@ -188,6 +188,26 @@ describe('the audit', () => {
 });
 
 describe('the ledger file', () => {
+  it('records only the final state of a job that outlasts the jobs of other clients', () =>
+    withServers(1, async (queue, server) => {
+      const folder = await mkdtemp(join(tmpdir(), 'loadgen-'));
+      try {
+        queue.outcome = () => ({ state: 'active' });
+        let polls = 0;
+        server.onStats = ({ call }) => {
+          if (queue.jobs.size === 1 && ++polls === 6) queue.jobs.get('job-0')!.state = 'done';
+          return { status: 200, body: { ready: 0, delayed: call === 1 ? 5 : 1, active: queue.count('active') } };
+        };
+        const file = join(folder, 'ledger');
+
+        await runLoadgen(['--url', server.url, '--jobs', '1', '--ledger', file]);
+
+        expect((await readFile(file, 'utf8')).match(/.*"audited".*/g)).toEqual([expect.stringContaining('"done"')]);
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+    }));
+
   it('records every request before its response, and the findings of the audit', () =>
     withServers(1, async (queue, server) => {
       const folder = await mkdtemp(join(tmpdir(), 'loadgen-'));

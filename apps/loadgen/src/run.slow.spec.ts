@@ -28,6 +28,14 @@ describe('a run', () => {
     }),
   );
 
+  it('exits 1 for a stuck job that the service does not count, even if it had other jobs', () =>
+    withServers(1, async (queue, server) => {
+      queue.outcome = () => ({ state: 'active' });
+      server.onStats = ({ call }) => ({ status: 200, body: { ready: call === 1 ? 1 : 0, delayed: 0, active: 0 } });
+
+      expect(await runLoadgen(['--url', server.url, '--jobs', '1'])).toMatchObject({ code: 1 });
+    }));
+
   it('sends the short form with its own key for every job', () =>
     withServers(1, async (queue, server) => {
       await runLoadgen(['--url', server.url, '--jobs', '20', '--work-ms', '7.5', '--fail-prob', '0.2', '--hang-prob', '0.01']);

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { isNativeError } from 'node:util/types';
 import type { Refusal } from './answer.js';
-import { auditAll, type Audit } from './audit.js';
+import { auditAll, type Audit, type AuditPlan } from './audit.js';
 import { DrainWatch, type View } from './drain-watch.js';
 import { openLedgerFile, type LedgerFile } from './ledger-file.js';
 import { Ledger } from './ledger.js';
@@ -58,9 +58,9 @@ function rejectFlags(problems: readonly string[], { stderr }: RunContext): numbe
 /** Returns a test for a view whose count has fallen to `expected`, or has stopped falling. */
 function fallenTo(expected: number): (view: View) => boolean {
   let lowest = { outstanding: Infinity, at: Infinity };
-  return ({ outstanding = Infinity, at }) => {
+  return ({ outstanding = Infinity, at, empty }) => {
     if (outstanding < lowest.outstanding) lowest = { outstanding, at };
-    return outstanding <= expected || at - lowest.at > STALL_MS;
+    return empty || (outstanding > 0 && outstanding <= expected) || at - lowest.at > STALL_MS;
   };
 }
 
@@ -84,13 +84,13 @@ class LoadRun {
   async run(): Promise<number> {
     const { options, ledger } = this;
     const { environment, interrupt, stdout, stderr } = this.context;
-    const cancelTimeout = environment.startTimeout(options.timeoutMs, () => this.stop.abort('time-out'));
     const onInterrupt = (): void => this.stop.abort('interrupted');
     interrupt.addEventListener('abort', onInterrupt, { once: true });
     if (interrupt.aborted) onInterrupt();
+    const others = await this.countOthers();
+    this.startedAt = environment.now();
+    const cancelTimeout = environment.startTimeout(options.timeoutMs, () => this.stop.abort('time-out'));
     try {
-      const others = await this.countOthers();
-      this.startedAt = environment.now();
       const refusal = await this.submit();
       const submitMs = this.elapsedMs();
       const { audit, ending, totalMs } = await this.drainAndAudit(others);
@@ -108,11 +108,10 @@ class LoadRun {
   }
 
   /** Counts the unfinished jobs that the service has before the run, such as the next run of a schedule. */
-  private async countOthers(): Promise<number> {
+  private countOthers(): Promise<View | undefined> {
     let failures = 0;
     const until = ({ outstanding }: View): boolean => outstanding !== undefined || ++failures === this.options.targets.length;
-    const view = await this.watch.watch({ until, everyMs: OBSERVE_EVERY_MS, signal: this.stop.signal, onView: () => undefined });
-    return view?.outstanding ?? 0;
+    return this.watch.watch({ until, everyMs: OBSERVE_EVERY_MS, signal: this.stop.signal, onView: () => undefined });
   }
 
   private async submit(): Promise<Refusal | undefined> {
@@ -130,26 +129,32 @@ class LoadRun {
 
   /**
    * The clock stops at the first empty view. If a target was silent in that view, or the service was unreachable during the audit, a restart
-   * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running. The same applies
-   * next to other jobs, whose number may have changed.
+   * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running.
    */
-  private async drainAndAudit(others: number): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
+  private async drainAndAudit(others: View | undefined): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
     const { options, ledger } = this;
     const { environment, interrupt } = this.context;
-    for (let expected = others; ;) {
-      const empty = await this.watch.watch({
-        until: others === 0 ? (view) => view.empty : fallenTo(expected),
-        everyMs: DRAIN_EVERY_MS,
-        signal: this.stop.signal,
-        onView: this.show,
-      });
+    const plan = { options, ledger, environment, interrupt, deadlineAt: this.startedAt + options.timeoutMs };
+    for (;;) {
+      const empty = await (others?.outstanding ? this.drainOwn(others.delayed, plan) : this.drain((view) => view.empty));
       const ending: Ending = empty ? 'drained' : (this.stop.signal.reason as Ending);
       const totalMs = empty ? empty.at - this.startedAt : this.elapsedMs();
-      const audit = await auditAll({ options, ledger, environment, interrupt, deadlineAt: this.startedAt + options.timeoutMs });
-      const inDoubt = empty !== undefined && (others > 0 || empty.silent > 0 || audit.broken) && audit.unfinished.length > 0;
+      const audit = await auditAll(plan);
+      const inDoubt = empty !== undefined && (empty.silent > 0 || audit.broken) && audit.unfinished.length > 0;
       if (!inDoubt || audit.lost.length > 0 || audit.undone.length > 0) return { audit, ending, totalMs };
-      expected = (empty.outstanding ?? 0) - audit.unfinished.length;
     }
+  }
+
+  /** Waits until the queue is empty or has no job of this run. `expected` is the number of other jobs that will probably stay. */
+  private async drainOwn(expected: number, plan: AuditPlan): Promise<View | undefined> {
+    const view = await this.drain(fallenTo(expected));
+    if (view === undefined || view.empty) return view;
+    const { unfinished } = await auditAll({ ...plan, isTrial: true });
+    return unfinished.length === 0 ? view : this.drainOwn((view.outstanding ?? 0) - unfinished.length, plan);
+  }
+
+  private drain(until: (view: View) => boolean): Promise<View | undefined> {
+    return this.watch.watch({ until, everyMs: DRAIN_EVERY_MS, signal: this.stop.signal, onView: this.show });
   }
 
   private readonly show = ({ outstanding }: View): void => {
