@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { run } from './install-fixture.js';
@@ -32,3 +32,14 @@ it("a registry's tarball has no file: path, and its README installs by name", as
 });
 
 it("a registry's tarball requires the address of the repository", () => expect(convert(undefined)).rejects.toThrow('needs "repository"'));
+
+it('lets only a fork with its own name or registry publish a clone', async () => {
+  cpSync(join(ROOT, 'scripts'), join(cwd, 'scripts'), { recursive: true, filter: (path) => !path.endsWith('node_modules') });
+  const check = (fork: object) => {
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify({ ...manifest, ...fork }));
+    return run(cwd, 'npm', 'run', '--silent', 'prepublishOnly');
+  };
+  await expect(check({})).rejects.toThrow('Follow "Releasing"');
+  await expect(check({ name: '@shop/orchd' })).resolves.toBe('');
+  await expect(check({ publishConfig: { registry: 'http://127.0.0.1:1/' } })).resolves.toBe('');
+});
