@@ -7,6 +7,7 @@ import * as orchd from 'orchd';
 import { createTestQueue, type TestQueue, type TestQueueOptions } from 'orchd/testing';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { Guide } from '../harness/guide.js';
+import { typeErrors } from '../harness/type-check.js';
 
 interface Sample {
   readonly subscribers: orchd.JobDefinition<{ order: number }>[];
@@ -88,6 +89,15 @@ it('runs a subscriber for each of two events with the same id', async () => {
   for (const name of ['paid', 'refunded', 'paid']) await queue.enqueueMany(event(name, subscribers.slice(0, 1))('4711', { order: 4711 }));
   expect(await takeRuns()).toEqual(['receipt.send', 'receipt.send']);
   expect((await queue.search({ meta: { event: 'refunded' } })).jobs).toHaveLength(1);
+});
+
+it('requires a payload that satisfies every subscriber', () => {
+  const errors = typeErrors(`${guide.source()}
+    declare const queue: import('orchd').Queue;
+    const shipped = event('shipped', [...subscribers, defineJob<{ order: number; email: string }>('notify'), defineJob('audit')]);
+    shipped('complete', { order: 1, email: 'ada@example.org' });
+    shipped('incomplete', { order: 1 });`);
+  expect(errors).toEqual([expect.stringContaining("shipped('incomplete'")]);
 });
 
 describePostgres('a publisher that is killed', () => {
