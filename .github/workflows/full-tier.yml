@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 26]
+        node: [20, 24, 26]
     runs-on: ubuntu-latest
     # The tests install Debian packages, mount small disks and create namespaces, so they run as root in a privileged container.
     container:
