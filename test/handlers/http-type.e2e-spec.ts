@@ -75,7 +75,7 @@ describe('a job of type http', () => {
     }
   });
 
-  it('sends a POST to the path with a slash only if a HEAD gets the same redirect to http, and no route accepts it', async () => {
+  it('sends a POST to the path with a slash only if the redirect to http comes from a web server', async () => {
     const certificates = new Certificates();
     try {
       const [, cert, , key] = certificates.issue('IP:127.0.0.1');
@@ -83,9 +83,10 @@ describe('a job of type http', () => {
       const secure = await target(
         (_, response, { method, url }) => {
           const redirect = (status: number, path: string) => response.writeHead(status, { location: `http://${plain.host}${path}` }).end();
+          const [, optionsStatus, allow = ''] = url!.split('-');
           if (url!.endsWith('/')) response.end();
-          else if (method === 'OPTIONS' && url === '/routed') response.writeHead(200, { allow: 'POST' }).end();
-          else if (method === 'POST' || url === '/moved' || url === '/routed') redirect(url === '/found' ? 302 : 301, `${url}/`);
+          else if (method === 'OPTIONS' && optionsStatus) response.writeHead(Number(optionsStatus), { allow }).end();
+          else if (method === 'POST' || url === '/moved' || optionsStatus) redirect(url === '/found' ? 302 : 301, `${url}/`);
           else if (url === '/login') redirect(301, '/sign-in');
           else if (url === '/reset') response.destroy();
           else if (url !== '/silent') response.end();
@@ -100,8 +101,10 @@ describe('a job of type http', () => {
         await run(service, { url: secure.url + path, headers: { Authorization: 'me' }, body: 'event' });
         return [secure, plain].map(({ seen }) => seen.splice(0).map((request) => Object.values(request).filter(Boolean).join(' ')));
       };
-      expect(await requestsFor('moved')).toEqual([['POST me event', 'HEAD me', 'OPTIONS me', 'POST me event'], []]);
-      expect(await requestsFor('routed')).toEqual([['POST me event', 'HEAD me', 'OPTIONS me'], ['GET']]);
+      for (const path of ['moved', 'directory-405'])
+        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me', 'OPTIONS me', 'POST me event'], []]);
+      for (const path of ['route-200-POST', 'route-405-POST', 'cors-204', 'fallback-404'])
+        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me', 'OPTIONS me'], ['GET']]);
       expect(await requestsFor('found')).toEqual([['POST me event'], ['GET']]);
       for (const path of ['handled', 'login', 'reset', 'silent'])
         expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me'], ['GET']]);

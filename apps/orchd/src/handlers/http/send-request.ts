@@ -89,12 +89,12 @@ async function secureLocation(request: OutboundRequest, location: string, signal
     const idleMs = Math.max(1, Math.min(MAX_PROBE_MS, (deadline - performance.now()) / 4));
     return (await exchange({ method: safeMethod, url, headers, body: null }, signal, idleMs).catch(() => undefined))?.destroy();
   };
-  const head = await probe('HEAD');
-  if (head?.statusCode !== 301 || head.headers.location !== location) return location;
-  // An application may also add slashes to its pages. Its router then reports that the path without one accepts a POST.
+  const isSameRedirect = (reply?: IncomingMessage): boolean => reply?.statusCode === 301 && reply.headers.location === location;
+  if (!isSameRedirect(await probe('HEAD'))) return location;
+  // An application may add slashes to its pages too. A web server redirects every method, or rejects OPTIONS for a directory.
   const options = await probe('OPTIONS');
-  const acceptsPost = options !== undefined && options.statusCode! < 300 && options.headers.allow?.includes('POST');
-  return acceptsPost ? location : Object.assign(new URL(url), { pathname }).href;
+  const isWebServer = isSameRedirect(options) || (options?.statusCode === 405 && !options.headers.allow?.includes('POST'));
+  return isWebServer ? Object.assign(new URL(url), { pathname }).href : location;
 }
 
 /** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST, unless the endpoint has moved. */
