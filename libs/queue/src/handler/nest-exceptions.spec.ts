@@ -68,6 +68,13 @@ it.each([
   expect(textOf(new HttpException(response, 422))).toContain(`Response: ${JSON.stringify(response)}`);
 });
 
+it.each([{ password: 'Sherlocked' }, { password: 'ForbiddenFruit' }, { errors: { password: 'ADMIN123' } }])(
+  'hides the password in %j, which resembles a code',
+  (response) => {
+    expect(textOf(new HttpException(response, 422))).toContain('"password":"[value]"');
+  },
+);
+
 it('keeps a token in the first line of a plain object, which error filters compare', () => {
   expect(textOf({ token: 'page-17' })).toBe('threw {"token":"page-17"}');
 });
