@@ -57,8 +57,8 @@ it('warns every minute about a hook that blocks the workers, until the hook foll
 
 afterEach(() => jest.restoreAllMocks());
 
-async function compile(options = {}, providers: Provider[] = [], NODE_ENV = 'production') {
-  jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV });
+async function compile(options = {}, providers: Provider[] = [], env = {}) {
+  jest.replaceProperty(process, 'env', env);
   pending.clear();
   const warnings: string[] = [];
   const imports = [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot(options)];
@@ -78,8 +78,8 @@ it('warns about an application that is not initialized, on a timer that lets the
   await app.close();
 });
 
-it('leaves no timer behind if a test only compiles its module', async () => {
-  const { app } = await compile({}, [], 'test');
+it.each([{ NODE_ENV: 'test' }, { JEST_WORKER_ID: '1' }])('leaves no timer behind if a test only compiles its module (%j)', async (env) => {
+  const { app } = await compile({}, [], env);
   expect(pending.size).toBe(0);
   await app.close();
 });

@@ -72,7 +72,7 @@ export class Lifecycle {
   /** Nest runs no hooks in an application that only starts its microservices. */
   expectInit(): void {
     // Tests often only compile a module. The timer would keep it in memory, and Jest fails a run that logs after its tests.
-    if (process.env.NODE_ENV === 'test') return;
+    if (process.env.NODE_ENV === 'test' || process.env.JEST_WORKER_ID) return;
     this.#after(IDLE_WAIT_MS, () => {
       if (this.#phase === 'created' && !this.workers?.hasStarted()) nestLog('WorkerPool').warn(NEVER_STARTED);
     }).unref();
