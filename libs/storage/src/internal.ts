@@ -21,6 +21,14 @@ export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './sett
 export { unfinishedMove } from './moving/unfinished-moves.js';
 export { isFilling, memoryWarning } from './contract/memory-warning.js';
 export { counterpartOf } from './contract/foreign-options.js';
-export { ENCRYPTED_PREFIX, isEncrypted, isUndecryptable, KEY_RECORDS, keyIdOf, mapMessages } from './encryption/ciphertext.js';
+export {
+  ENCRYPTED_PREFIX,
+  isEncrypted,
+  isUndecryptable,
+  KEY_RECORDS,
+  keyIdOf,
+  mapMessages,
+  missingKeyId,
+} from './encryption/ciphertext.js';
 export { tokenPathWarning } from './settings/setting-slips.js';
 export { UNDECRYPTABLE, undecryptable, usableBytes, type BriefSavedQuery, type StopScheduleQuery } from './encryption/ciphertext.js';

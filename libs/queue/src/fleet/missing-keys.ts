@@ -1,3 +1,4 @@
+import { missingKeyId } from '@orchd/storage/internal';
 import { POLICY } from '../worker-pool/policy.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { MISSING_KEY_TOPIC } from '../worker-pool/unreadable-jobs.js';
@@ -11,8 +12,7 @@ export function watchMissingKeys({ deliveryEvents, clock }: PoolSettings): () =>
   const seen = new Map<string, { key: MissingKey; atMs: number }>();
   deliveryEvents.subscribe((event) => {
     if (event.kind !== 'warning' || event.topic !== MISSING_KEY_TOPIC) return;
-    // An error that comes from a service has the key's id only in its message.
-    const keyId = /It needs the key ([\w-]{8})\./.exec(event.message)?.[1];
+    const keyId = missingKeyId(event.message);
     const { queue, type } = event.job;
     if (keyId) seen.set(`${queue} ${type} ${keyId}`, { key: { queue, type, keyId }, atMs: clock.monoMs() });
   });

@@ -1,7 +1,7 @@
 import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage/core';
 import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
-import { checkInteger, checkObject, type StopScheduleQuery } from '@orchd/storage/internal';
-import { readDeclaredSchedules, type DeclaredSchedule } from '../fleet/process.js';
+import { checkInteger, checkObject, isUndecryptable, missingKeyId, type StopScheduleQuery } from '@orchd/storage/internal';
+import { readDeclaredSchedules, readProcesses, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { IgnoredOptions, rejectTransactions } from '../ignored-options.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
@@ -151,7 +151,7 @@ export class Schedules {
   /**
    * Stops the schedule from enqueuing jobs until it is resumed. For a schedule that is declared in code, it also deletes the next job, unless
    * that job is due or was moved. Such a pause survives deploys, but workers of version 0.7.0 or earlier ignore it. Rejects with `not_found`,
-   * or with `invalid_argument` if the schedule has a next run and its encryption key is missing.
+   * or with `invalid_argument` if the schedule has a next run, and only other running workers have its encryption key.
    */
   pause(name: string): Promise<Schedule> {
     return this.#setPaused(name, true);
@@ -281,7 +281,17 @@ export class Schedules {
     // The name of a declared schedule can be longer than the storage accepts.
     if (name.includes(':') && !SCHEDULE_PATTERN.test(name)) return undefined;
     const { storage } = this.host;
-    return (await storage.schedules({ name, ...(storage.capabilities.encryptionKeyIds && query) }))[0];
+    if (!query?.toStop || !storage.capabilities.encryptionKeyIds) return (await storage.schedules({ name }))[0];
+    try {
+      return (await storage.schedules({ name, ...query }))[0];
+    } catch (error) {
+      if (!isUndecryptable(error)) throw error;
+      // If the key is lost, nothing runs the schedule, and callers that accept `not_found` must be able to continue.
+      const keyId = missingKeyId(error.message)!;
+      const canRun = (await readProcesses(storage)).some(({ state, encryptionKeyIds: ids }) => state === 'alive' && ids?.includes(keyId));
+      const isDamaged = storage.capabilities.encryptionKeyIds.includes(keyId);
+      throw canRun && !isDamaged ? error : new OrchdError('not_found', error.message, { cause: error });
+    }
   }
 
   async #declaredWithPauses(): Promise<Map<string, StoredSchedule>> {

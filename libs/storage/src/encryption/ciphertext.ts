@@ -46,6 +46,11 @@ export function undecryptable(subject: string, text: string): InvalidArgumentErr
   return new InvalidArgumentError('encryptionKeys', `${subject} cannot be decrypted. It needs the key ${keyIdOf(text)}. ${advice}`);
 }
 
+/** Reads the key's id from the message of {@link undecryptable}, because an error that comes from a service has it nowhere else. */
+export function missingKeyId(message: string): string | undefined {
+  return /It needs the key ([\w-]{8})\./.exec(message)?.[1];
+}
+
 /** Recognizes the error of {@link undecryptable}, also if it comes from a service. */
 export function isUndecryptable(error: unknown): error is InvalidArgumentError {
   return error instanceof InvalidArgumentError && error.field === 'encryptionKeys';
