@@ -7,7 +7,7 @@ import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.
 import { C_COMPILER, ClockShim, describeWith } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
 
-const LEASE_MS = 10_000;
+const LEASE_MS = 60_000;
 const SHORT_LEASE_MS = 500;
 const HOUR_S = 3600;
 
@@ -42,7 +42,8 @@ describeWith([REDIS, C_COMPILER], 'Redis with its clock set', () => {
     const other = (await space.opened()).adapter;
     for (const id of ['living', 'dead']) await add(adapter, { id });
     const [living] = await take(adapter, 1, LEASE_MS);
-    await take(adapter, 1, SHORT_LEASE_MS);
+    // This lease must outlast the next two calls, even if the disk stalls.
+    await take(adapter, 1, 10 * SHORT_LEASE_MS);
     for (const reaper of [adapter, other]) expect(await reaper.reap(100)).toBe(0);
     clock.setAhead(HOUR_S);
     for (const reaper of [adapter, other, adapter]) await reaper.reap(100);

@@ -33,7 +33,8 @@ describe('an upload of 100 MiB without a declared length', () => {
     ['/jobs/batch', 16],
   ])('to %s gets 413 early, and is not buffered', async (path, limitMib) => {
     const service = await orchd.start({ storage: 'memory' });
-    await upload(service.port, path);
+    // V8 lets about 64 MiB of unused buffers accumulate, so the peak levels off only after several uploads.
+    for (let n = 0; n < 5; n++) await upload(service.port, path);
     const before = service.peakMib;
     for (let n = 0; n < 5; n++) {
       const { received, sentMib } = await upload(service.port, path);
