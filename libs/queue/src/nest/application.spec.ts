@@ -54,14 +54,16 @@ afterEach(() => app.close());
 describe('the start of an application', () => {
   it('starts the workers after every bootstrap hook, even if the hooks enqueue', async () => {
     const seen: number[] = [];
-    const seed = hook('onApplicationBootstrap', async () => {
-      const id = `seed-${seen.length}`;
-      await queue.get(id);
-      await queue.enqueue({ type: 'echo', id });
-      await queue.get(id);
-      seen.push(healthyWorkers());
-    });
-    await start({ imports: [nested(seed)], providers: [Echo, seed] }, { workers: 2 });
+    // Since 12.8, Nest calls the hook of an object only once, even if two modules provide it.
+    const seed = () =>
+      hook('onApplicationBootstrap', async () => {
+        const id = `seed-${seen.length}`;
+        await queue.get(id);
+        await queue.enqueue({ type: 'echo', id });
+        await queue.get(id);
+        seen.push(healthyWorkers());
+      });
+    await start({ imports: [nested(seed())], providers: [Echo, seed()] }, { workers: 2 });
     expect([...seen, healthyWorkers()]).toEqual([0, 0, 2]);
   });
 

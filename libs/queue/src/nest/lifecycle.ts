@@ -171,6 +171,11 @@ export class Lifecycle {
   }
 }
 
+/** Since 12.8, Nest orders hooks by a priority before the distance, and raises it for global modules and those that they inject from. */
+function pinPriority(module: object, priority: number): void {
+  Object.defineProperty(module, 'hooksPriority', { get: () => priority, set: () => undefined, configurable: true });
+}
+
 function edgeModule(distance: number): Type {
   @Module({})
   class OrchdLifecycleModule {
@@ -178,7 +183,13 @@ function edgeModule(distance: number): Type {
       private readonly lifecycle: Lifecycle,
       @Optional() modules?: ModulesContainer,
     ) {
-      for (const module of modules?.values() ?? []) if (module.metatype === OrchdLifecycleModule) module.distance = distance;
+      for (const module of modules?.values() ?? []) {
+        // `createHandlerOptions` may depend on the hooks of global and nested modules, so the explorer must not move ahead of them.
+        if (module.hasProvider(HandlerExplorer)) pinPriority(module, 0);
+        if (module.metatype !== OrchdLifecycleModule) continue;
+        module.distance = distance;
+        pinPriority(module, distance);
+      }
     }
 
     onModuleInit(): void {
