@@ -11,7 +11,7 @@ export function strip() {
   if (manifest.scripts === undefined) return;
   mkdirSync(dirname(original), { recursive: true });
   copyFileSync(file, original);
-  for (const field of ['scripts', 'workspaces', 'devDependencies', 'scarfSettings']) delete manifest[field];
+  for (const field of ['scripts', 'workspaces', 'devDependencies', 'overrides', 'scarfSettings']) delete manifest[field];
   writeFileSync(file, `${JSON.stringify(manifest, null, 2)}\n`);
 }
 

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { root } from '../run.mjs';
 import { bundleDashboard } from './dashboard.mjs';
 import { describeBundle } from './licences.mjs';
-import { patch } from './patch.mjs';
 
 const APP = 'apps/orchd/dist/app';
 const INSIDE = 'libs/queue/dist/worker-pool/sandbox/child-side';
@@ -31,27 +30,11 @@ const notInstalled = {
     onResolve({ filter: /^class-validator$/ }, ({ path, importer }) =>
       importer.includes('@nestjs') ? { path, namespace: 'not-installed' } : undefined,
     );
+    // Nest imports its REPL lazily. esbuild would move what the REPL uses into a shared chunk, whose decorators run before reflect-metadata.
+    onResolve({ filter: /^\.\/repl-/ }, ({ path, kind }) => (kind === 'dynamic-import' ? { path, namespace: 'not-installed' } : undefined));
     onLoad({ filter: /.*/, namespace: 'not-installed' }, ({ path }) => ({
       contents: `throw Object.assign(new Error("Cannot find package '${path}'"), { code: 'ERR_MODULE_NOT_FOUND' });`,
     }));
-  },
-};
-
-/**
- * Terminus creates its own `require`, which esbuild cannot follow. What it loads with that would be resolved outside the bundle, and could
- * be built for another Nest version.
- */
-const plainRequire = {
-  name: 'plain require',
-  setup({ onLoad, onEnd }) {
-    let isApplied = false;
-    onLoad({ filter: /@nestjs[\\/].*[.]js$/, namespace: 'file' }, ({ path }) => {
-      const text = readFileSync(path, 'utf8');
-      if (!/^const require\b/m.test(text)) return undefined;
-      isApplied = true;
-      return { contents: patch(text, 'const require = createRequire(import.meta.url);', '', path) };
-    });
-    onEnd(() => ({ errors: isApplied ? [] : [{ text: 'no file of Nest declares `require`, so this patch is out of date' }] }));
   },
 };
 
@@ -83,7 +66,7 @@ export async function bundleService() {
     legalComments: 'none', // They are collected in licences.txt.
     external: ['fs-native-extensions'], // A native addon cannot be bundled.
     banner: { js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);" },
-    plugins: [notInstalled, plainRequire],
+    plugins: [notInstalled],
     logLevel: 'warning',
   });
   nameOnlyRenamed(Object.keys(metafile.outputs).map((file) => join(root, file)));

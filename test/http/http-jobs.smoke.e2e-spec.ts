@@ -27,6 +27,16 @@ describe('POST /jobs', () => {
     expect(await jobs.reached(body.id, 'done')).toMatchObject({ payload: { work_ms: 5, fail_prob: 0, hang_prob: 0 }, starts: 1 });
   });
 
+  it.each([
+    ['application/json; utf-8', 201],
+    ['application/json ;charset = utf-8', 201],
+    ['application/json; charset=utf-8, application/json', 201],
+    ['text/plain; application/json', 415],
+    ['; utf-8', 415],
+  ])('ignores the parameters of the content type %s', async (type, status) => {
+    expect(await service.call('POST', '/jobs', { json: { work_ms: 1 }, headers: { 'content-type': type } })).toMatchObject({ status });
+  });
+
   it('accepts the general form, and returns every field of the job in order, with null for unset fields', async () => {
     const request = {
       id: 'order:17.a',

@@ -13,6 +13,11 @@ const [QUOTE, BACKSLASH, COLON, OPEN_ARRAY, OPEN_OBJECT] = [...'"\\:[{'].map((ch
  * request. Keys that could pollute a prototype (`__proto__`) are rejected at any depth.
  */
 export function acceptOnlyJson(server: FastifyInstance): void {
+  // Fastify rejects malformed parameters, such as the `; utf-8` of many Java clients. orchd uses no parameter.
+  server.addHook('onRequest', ({ raw: { headers } }, _reply, done) => {
+    if (headers['content-type']?.includes(';')) headers['content-type'] = headers['content-type'].split(';', 1)[0];
+    done();
+  });
   server.removeAllContentTypeParsers();
   server.addContentTypeParser('application/json', { parseAs: 'buffer' }, ({ headers }, body, done) => {
     try {

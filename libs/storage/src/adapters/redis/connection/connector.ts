@@ -212,7 +212,10 @@ export class Connector {
       ...ioredis,
       // A proxy needs the server name (SNI) for routing, and Node sends it automatically only for HTTPS.
       ...((tls || ioredis?.tls) && {
-        tls: { ...(node !== null && !isIP(node.host) && { servername: node.host }), ...tlsOptions(target, ioredis?.tls) },
+        tls: {
+          ...(node !== null && !isIP(node.host) && { servername: node.host }),
+          ...tlsOptions(target, ioredis?.tls as ConnectionOptions | undefined),
+        },
       }),
       ...(node === null ? sentinel : { host: node.host, port: node.port }),
       ...(username !== null && { username }),
