@@ -2,7 +2,6 @@ import { ConfigurableModuleBuilder, Logger, Module, type DynamicModule, type Mod
 import { RouterModule } from '@nestjs/core';
 import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool } from '@orchd/queue';
 import { InvalidArgumentError, StorageAdapter } from '@orchd/storage/core';
-import { tokenPathWarning } from '@orchd/storage/internal';
 import { AccessController, AuditController } from './access/access.controller.js';
 import { AuditTrail } from './access/audit-trail.js';
 import { assertRedactPaths, Redaction } from './access/redaction.js';
@@ -97,8 +96,6 @@ function checked(options: OrchdApiOptions): OrchdApiOptions {
   assertAccessControl(options);
   assertRedactPaths(options.redact ?? []);
   for (const warning of ignoredOptions(options)) new Logger(OrchdApiModule.name).warn(warning);
-  const pathWarning = 'token' in options ? tokenPathWarning(options.token) : null;
-  if (pathWarning !== null) new Logger(OrchdApiModule.name).warn(`the option \`token\` ${pathWarning}`);
   return options;
 }
 

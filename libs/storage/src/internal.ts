@@ -30,5 +30,4 @@ export {
   mapMessages,
   missingKeyId,
 } from './encryption/ciphertext.js';
-export { tokenPathWarning } from './settings/setting-slips.js';
 export { UNDECRYPTABLE, undecryptable, usableBytes, type BriefSavedQuery, type StopScheduleQuery } from './encryption/ciphertext.js';

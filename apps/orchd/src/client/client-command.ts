@@ -1,5 +1,4 @@
 import leven from 'leven';
-import { tokenPathWarning } from '@orchd/storage/internal';
 import { bareText, environmentText, withBareNames } from '@orchd/storage/settings';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
@@ -56,8 +55,6 @@ function connect(flags: ConnectionFlags, variables: NodeJS.ProcessEnv): ServiceC
   shadowedVariables(env, 'ORCHD_URL', '--url', flags.url).forEach(warn);
   shadowedVariables(env, 'ORCHD_API_TOKEN', '--token', flags.token).forEach(warn);
   misspelledVariables(env).forEach(warn);
-  const pathWarning = tokenPathWarning(token, 'ORCHD_API_TOKEN');
-  if (pathWarning !== null) warn(`the API token ${pathWarning}`);
   if (address === '') defaultAddressWarnings(flags, env).forEach(warn);
   if (hasLogin && token !== '') warn('the user name and password in the URL have no effect, because the API token is sent instead');
 

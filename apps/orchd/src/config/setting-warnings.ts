@@ -1,5 +1,5 @@
 import { bareText, environmentText } from '@orchd/storage';
-import { environmentName, missingUrlFileWarning, tokenPathWarning } from '@orchd/storage/internal';
+import { environmentName, missingUrlFileWarning } from '@orchd/storage/internal';
 import { type ServiceSetting } from './setting-table.js';
 import type { Settings } from './settings.js';
 import { shadowedVariables } from './shadowed-variables.js';
@@ -39,6 +39,5 @@ function ineffective({ definition, flagValues, text }: GivenSetting, settings: S
   const cancelsVariable = flagValues.length > 0 && Boolean(environment[variable] ?? environment[`${variable}_FILE`]);
   if (value === '') return cancelsVariable ? [] : [`${source} has no effect, because it is empty`];
   const caveat = definition.caveats?.map((check) => check(settings, value)).find((result) => result !== null);
-  const warning = caveat ?? (definition.value === 'TOKEN' && !source.endsWith('_FILE') ? tokenPathWarning(value, variable) : null);
-  return warning === null ? [] : [`${source} ${warning}`];
+  return caveat === undefined ? [] : [`${source} ${caveat}`];
 }

@@ -1,7 +1,6 @@
 import { checkPostgresUrl } from '../adapters/postgres/postgres-options.js';
 import { parseRedisUrl } from '../adapters/redis/connection/redis-url.js';
 import { streamUrl } from '../adapters/remote/stream-url.js';
-import { unusedSettingWarnings } from './unused-settings.js';
 
 describe.each<[string, (url: string) => unknown]>([
   ['redis', parseRedisUrl],
@@ -20,10 +19,4 @@ describe.each<[string, (url: string) => unknown]>([
 
 it('accepts a password that looks like a variable', () => {
   expect(parseRedisUrl('redis://:${odd}@db').password).toBe('${odd}');
-});
-
-it('warns about a remote token that is the path of a file, without showing the path', () => {
-  const warningsFor = (token: string) => unusedSettingWarnings({ storage: 'remote' }, { ORCHD_REMOTE_TOKEN: token });
-  expect(warningsFor(import.meta.filename)).toEqual([expect.stringMatching(/^[^/\\]+ORCHD_REMOTE_TOKEN_FILE instead$/)]);
-  expect([import.meta.dirname, '/no/such/file', 'x'.repeat(9000)].flatMap(warningsFor)).toEqual([]);
 });

@@ -1,5 +1,4 @@
 // Explains common mistakes in settings. No message includes any part of a value, which may be a secret.
-import { statSync } from 'node:fs';
 import { InvalidArgumentError, rephrased } from '../contract/errors.js';
 
 /** Matches `${NAME}`, the `$(NAME)` of Kubernetes, and `$NAME` as a whole part of a URL. */
@@ -13,14 +12,4 @@ export function parseUrl<T>(url: string, parse: (url: string) => T): T {
     () => parse(url),
     (field, problem) => new InvalidArgumentError(field, `${problem}. ${cause}`),
   );
-}
-
-/** Returns the rest of a warning that starts with a setting's name, or null unless the token is the path of a file. */
-export function tokenPathWarning(token: string, variable?: string): string | null {
-  const remedy = variable === undefined ? 'Pass the content of the file' : `To read the file, set ${variable}_FILE`;
-  try {
-    return statSync(token).isFile() ? `is the path of a file, and that path is used as the token. ${remedy} instead` : null;
-  } catch {
-    return null;
-  }
 }

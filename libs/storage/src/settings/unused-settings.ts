@@ -1,5 +1,4 @@
-import { tokenPathWarning } from './setting-slips.js';
-import { bareText, environmentName, environmentText, missingUrlFileWarning } from './setting-text.js';
+import { environmentName, environmentText, missingUrlFileWarning } from './setting-text.js';
 import { resolveEncryptionKeys, resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
 import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 
@@ -29,9 +28,7 @@ export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.Pro
     if (!isOverridden(option, settings, env)) return missingUrlFileWarning(env, variable) ?? [];
     return [`${variable} has no effect: the option ${option} is set in code and takes precedence`];
   });
-  const token = bareText(String(settings.remoteToken ?? environmentText(env, 'ORCHD_REMOTE_TOKEN') ?? ''));
-  const path = token && tokenPathWarning(token, 'ORCHD_REMOTE_TOKEN');
-  return [...unused, ...misspelledKeys(settings, env), ...(path ? [`The remote token ${path}`] : [])];
+  return [...unused, ...misspelledKeys(settings, env)];
 }
 
 /** The singular is an easy mistake, and would leave the data in plain text. It is no error, because an application may use it itself. */
