@@ -1,8 +1,11 @@
-# Runs all rounds of the randomized tests and all installs, every night and before a release. It also audits the bundled packages.
+# Runs all rounds of the randomized tests and all installs, every night and before a release. It also audits the bundled packages,
+# and tries their newest versions.
 name: full tier
 on:
   schedule: [{ cron: '17 2 * * *' }]
   workflow_call:
+    inputs:
+      quick: { description: Run only npm test., type: boolean, default: false }
   workflow_dispatch:
 
 jobs:
@@ -16,6 +19,21 @@ jobs:
         with: { node-version: 24 }
       - run: npm ci
       - run: node scripts/audit-bundle.mjs
+
+  update:
+    if: github.event_name != 'push' # Another project's release must not block ours.
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    permissions: { contents: read }
+    steps:
+      - uses: actions/checkout@v6
+        with: { persist-credentials: false }
+      - uses: actions/setup-node@v6
+        with: { node-version: 20 } # The bundle must keep running on the oldest supported Node.
+      - run: sudo apt-get update && sudo apt-get install -y redis-server postgresql
+      - run: npm update --ignore-scripts
+      - run: npm run build
+      - run: npm test
 
   test:
     strategy:
@@ -32,4 +50,4 @@ jobs:
       - uses: actions/checkout@v6
         with: { fetch-depth: 0 } # The upgrade tests build earlier releases from the history.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run --all
+      - run: ${{ inputs.quick && 'npm test' || '.ci/run --all' }}

@@ -10,6 +10,9 @@ permissions: {}
 jobs:
   test:
     uses: ./.github/workflows/full-tier.yml
+    with:
+      # A patch must not wait for the full tier, which takes an hour and installs the newest versions of other packages.
+      quick: ${{ !endsWith(github.ref_name, '.0') && !contains(github.ref_name, '-') }}
     permissions: { contents: read }
 
   pack:

@@ -44,10 +44,13 @@ async function sh(cwd: string, script: string, variables = {}): Promise<string> 
   return stdout;
 }
 
-/** Runs the commands under these headings, without the full tier, of which this test is a part. */
+/** Runs the commands under these headings, without their tests, which the full tier runs anyway. */
 async function follow(version: string, ...headings: string[]): Promise<void> {
   for (const heading of headings) {
-    const script = new Guide('../CONTRIBUTING.md').section(heading).source(0, 'sh').replace('.ci/run --all', 'true');
+    const script = new Guide('../CONTRIBUTING.md')
+      .section(heading)
+      .source(0, 'sh')
+      .replace(/\.ci\/run --all|npm test/, 'true');
     await sh(clone, script, { VERSION: version, REPOSITORY: 'https://git.example/example/orchd.git' });
   }
 }
@@ -147,6 +150,14 @@ describe('after the first release', () => {
       const cwd = writeProject(install.emptyFolder(`${name}-aliases`), { scripts: { start } });
       expect(await sh(cwd, `${cli} add orchd @orchd/storage @orchd/queue @orchd/health && ${cli} run start`)).toMatch(/^true$/m);
     }
+  });
+
+  it('the steps for a fix publish a patch, without the overrides of the workspace', async () => {
+    await follow('90.0.1', 'Releasing the fix of a dependency');
+    await tag('90.0.1');
+    const manifest: unknown = JSON.parse(await sh(clone, 'npm view orchd@latest --json'));
+    expect(manifest).toMatchObject({ version: '90.0.1' });
+    expect(manifest).not.toHaveProperty('overrides');
   });
 
   it('the workflow publishes a later release as latest, and a candidate as next', async () => {
