@@ -8,7 +8,7 @@ import { Guide } from '../harness/guide.js';
 import { describeWith } from '../harness/index.js';
 import { extractRelease, historyUpTo } from '../harness/releases.js';
 import { README_EXAMPLE } from './bundled-project.js';
-import { InstallFixture } from './install-fixture.js';
+import { InstallFixture, QUIET, run } from './install-fixture.js';
 import { startRegistry, type LocalRegistry } from './local-registry.js';
 import { linkWorkspace, runWorkflow } from './rehearse-release.js';
 
@@ -111,7 +111,8 @@ describeWith([historyUpTo('0.11.0')], 'a project with the tarball of 0.11.0', ()
   beforeAll(async () => {
     extractRelease('0.11.0', sources, ['.']);
     unlinkSync(join(sources, 'node_modules'));
-    linkWorkspace(sources);
+    // Its build patches the version of Terminus in its own lockfile.
+    await run(sources, 'npm', 'ci', ...QUIET, '--workspaces', '--legacy-peer-deps', '--ignore-scripts', '--prefer-offline');
     await sh(sources, 'npm pack');
   });
 
