@@ -1,5 +1,6 @@
 import { CronPattern } from 'croner';
 import { expandShortSteps } from './short-steps.js';
+import { trimSteppedRanges } from './stepped-ranges.js';
 import { resolveTimeZone } from './time-zone.js';
 
 /** A cron expression or time zone that probably does not mean here what its author intended. */
@@ -90,7 +91,7 @@ function everyDayProblem(fields: readonly string[]): string | null {
 
 function omitsDays(cron: string): boolean {
   try {
-    const { day, dayOfWeek } = new CronPattern(expandShortSteps(cron));
+    const { day, dayOfWeek } = new CronPattern(trimSteppedRanges(expandShortSteps(cron)));
     return day.includes(0) || dayOfWeek.includes(0);
   } catch {
     // The parser's own error describes an invalid expression.

@@ -35,6 +35,20 @@ describe('The runs of a schedule', () => {
     }
   });
 
+  it.each([
+    ['1-60/20 * * * *', '1,21,41 * * * *'],
+    ['0 8-24/6,1 * * *', '0 1,8,14,20 * * *'],
+    ['0 0 1-32/10 * *', '0 0 1,11,21,31 * *'],
+    ['0 0 1 feb-13/3 *', '0 0 1 2,5,8,11 *'],
+    ['0 0 * * MON-8/2', '0 0 * * 1,3,5,7'],
+  ])('of %s ignore the end of a range that its step does not reach', (cron, listed) => {
+    expect(firstRuns(readTiming({ cron }), 20, 0)).toEqual(firstRuns(readTiming({ cron: listed }), 20, 0));
+  });
+
+  it.each(['0-60/5 * * * *', '1-60/0 * * * *', '9-2/5 * * * *'])('do not exist for %s', (cron) => {
+    expect(() => readTiming({ cron })).toThrow('cron: ');
+  });
+
   it('are not enumerated after a long outage', () => {
     const next = readTiming({ everyMs: 1000 });
     let calls = 0;

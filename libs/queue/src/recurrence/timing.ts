@@ -3,6 +3,7 @@ import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { readInstant, type Instant } from '../job/instant.js';
 import { findAmbiguities } from './ambiguity.js';
 import { expandShortSteps } from './short-steps.js';
+import { trimSteppedRanges } from './stepped-ranges.js';
 import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';
 
 /** When a schedule runs. Set either `cron` or `everyMs`. */
@@ -151,7 +152,8 @@ function byCron(pattern: string, timeZone: string): NextRun {
 }
 
 function parseCron(pattern: string, timeZone: string): NextRun {
-  const next = remembering(hasFixedTimes(pattern) ? oncePerLocalTime(pattern, timeZone) : byCroner(pattern, { timezone: timeZone }));
+  const trimmed = trimSteppedRanges(pattern);
+  const next = remembering(hasFixedTimes(trimmed) ? oncePerLocalTime(trimmed, timeZone) : byCroner(trimmed, { timezone: timeZone }));
   if (next(Date.now()) === Infinity) throw new Error(`'${pattern}' never matches a date`);
   return next;
 }
