@@ -1,5 +1,5 @@
-# Runs all rounds of the randomized tests and all installs, every night and before a release. It also audits the bundled packages,
-# and tries their newest versions.
+# Runs all rounds of the randomized tests and all installs, every night and before a release that is not a patch. It also audits the
+# bundled packages, and tries their newest versions.
 name: full tier
 on:
   schedule: [{ cron: '17 2 * * *' }]
