@@ -1,4 +1,4 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import type { Clock } from '@orchd/storage';
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
@@ -26,6 +26,7 @@ describeWithFifo('log output that no listener receives', () => {
     fd = openSync(pipe, constants.O_WRONLY | constants.O_NONBLOCK);
   });
   afterEach(() => {
+    jest.useRealTimers();
     closeSync(reader);
     rmSync(folder, { recursive: true });
   });
@@ -44,9 +45,15 @@ describeWithFifo('log output that no listener receives', () => {
   }
 
   it('does not prevent the process from exiting', async () => {
+    jest.useFakeTimers({ doNotFake: ['nextTick'] });
     const { log, end } = createLogger({ isTTY: false, fd });
     for (let line = 0; line < 2000; line++) log.info({ line }, 'x'.repeat(100));
-    await end();
+    const ended = end();
+    jest.advanceTimersByTime(499);
+    // The deadline is the only timer until the pipe is full and the stream schedules a retry.
+    while (jest.getTimerCount() === 1) await setImmediate();
+    jest.advanceTimersByTime(1);
+    await ended;
     expect((await written()).length).toBeGreaterThan(PIPE_BYTES / 2);
   });
 

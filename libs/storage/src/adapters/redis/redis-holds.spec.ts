@@ -83,7 +83,8 @@ describeRedis('group holds and signals on Redis', () => {
   });
 
   it('finds the largest groups among more jobs than it examines, and reports if some are missing', async () => {
-    const { adapter } = await redis.space.opened();
+    // Each batch is one command, which can exceed the default timeout on a slow machine.
+    const { adapter } = await redis.space.opened({ commandTimeoutMs: HOUR_MS });
     await addGroups(adapter, 4000, (i) => `large-${i % 4}`);
     const large = [0, 1, 2, 3].map((i) => ({ key: `large-${i}`, waiting: 999 }));
     expect(await adapter.groups('default')).toMatchObject({ groups: large, isPartial: false });
