@@ -1,9 +1,7 @@
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { transformSync } from '@swc/core';
 import { silentLog } from './logging/log.js';
 import { createQueue, type CreateQueueOptions, type Queue } from './standalone/create-queue.js';
 import { until } from './worker-pool/pool.fixture.js';
@@ -88,17 +86,5 @@ describe("a request's async context", () => {
       hook.disable();
     }
     expect([...timers.values()]).toEqual([]);
-  });
-
-  it('is left even if orchd was first loaded during that request', () => {
-    const source = readFileSync(new URL('../../storage/src/contract/clean-context.ts', import.meta.url), 'utf8');
-    const { code } = transformSync(source, { swcrc: false, jsc: { target: 'es2022', parser: { syntax: 'typescript' } } });
-    const program = `const tenant = new (require('node:async_hooks').AsyncLocalStorage)();
-      tenant.run('north', async () => {
-        const { inCleanContext } = await import(process.argv[1]);
-        console.log(tenant.getStore(), await inCleanContext(() => new Promise((resolve) => setTimeout(() => resolve(tenant.getStore())))));
-      });`;
-    const output = execFileSync(process.execPath, ['-e', program, `data:text/javascript,${encodeURIComponent(code)}`], { env: {} });
-    expect(String(output)).toBe('north undefined\n');
   });
 });

@@ -234,6 +234,27 @@ describe('a durable provider', () => {
     for (const payload of ['a', 'b', 'a']) results.push(await queue.enqueueAndWait({ type: 'query', payload }));
     expect([results, warnings.length]).toEqual([expected, warningCount]);
   });
+
+  @JobHandler('tenant')
+  class Tenant {
+    constructor(@Inject(REQUEST) private readonly request: Request) {}
+    handle() {
+      return this.request.tenant ?? this.request.payload;
+    }
+  }
+
+  it('is created for each job if the strategy reads headers only in its resolver', async () => {
+    const anonymous = ContextIdFactory.create();
+    ContextIdFactory.apply({ attach: (contextId, request: Request) => () => (request.headers ? contextId : anonymous) });
+    await start({ providers: [{ provide: Tenant, useClass: Tenant, scope: Scope.REQUEST, durable: true }] });
+    for (const payload of ['a', 'b']) expect(await queue.enqueueAndWait({ type: 'tenant', payload })).toBe(payload);
+  });
+
+  it("shares the strategy's payload with providers that are not durable", async () => {
+    ContextIdFactory.apply({ attach: (contextId) => ({ payload: { tenant: 'north' }, resolve: () => contextId }) });
+    await start({ providers: [Tenant] });
+    expect(await queue.enqueueAndWait({ type: 'tenant' })).toBe('north');
+  });
 });
 
 describe('a test', () => {
