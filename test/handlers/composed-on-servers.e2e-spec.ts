@@ -79,7 +79,7 @@ describePostgres('PostgreSQL', () => {
   ) {
     return withStorage(inSchema(schema), async (storage) => {
       const registry = new HandlerRegistry();
-      for (const [type, handle] of Object.entries(handlers)) registry.register(type, (_, ctx) => handle(ctx as DurableContext));
+      for (const [type, handle] of Object.entries(handlers)) registry.register(type, (_, ctx) => handle(ctx));
       const pool = new WorkerPool(storage, registry);
       const queue = new QueueService(storage, registry, {}, pool);
       pool.start();

@@ -64,7 +64,8 @@ async function moveSchedulers(old: Queue<unknown>, queue: QueueService, { toId, 
     }
     // If the scheduler was added with `{ repeat }`, only its job has the data, the limit and the count.
     const { job, runAt } = run;
-    const { pattern, tz, utc, every, offset, limit, count = 1 } = (job.opts as { repeat: RepeatOptions & { utc?: boolean } }).repeat;
+    const { repeat } = job.opts as { repeat: RepeatOptions & { utc?: boolean; count?: number } };
+    const { pattern, tz, utc, every, offset, limit, count = 1 } = repeat;
     // A new schedule does not make up earlier runs, so a run that is already due moves as an ordinary job.
     const isDue = runAt === undefined || next <= Date.now();
     // Older versions round the `next` of an interval down, and add the offset to the job's delay.

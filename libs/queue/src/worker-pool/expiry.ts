@@ -60,7 +60,8 @@ export async function recordStart(storage: StorageAdapter, job: JobRecord): Prom
 
 /** Returns the message that explains why a cancelled job has expired, or null if it was cancelled for another reason. */
 export function expiryOf({ error, finishedAt }: Pick<JobRecord, 'error' | 'finishedAt'>): string | null {
-  return error !== null && error.at === finishedAt && EXPIRED.test(error.message) ? error.message : null;
+  if (error === null) return null;
+  return error.at === finishedAt && EXPIRED.test(error.message) ? error.message : null;
 }
 
 /** Cancels a claimed job, and records the reason as its error. The call can be repeated after a failure. */

@@ -26,7 +26,7 @@ describe('Redis access options', () => {
     const file = certificates.other(certificates.read(certificates.ca));
     const options = accessOptions('rediss://h', { redisCa: file });
     copyFileSync(certificates.file('server.crt'), file);
-    expect(options().tls?.ca).toBe(certificates.read(certificates.file('server.crt')));
+    expect(options().tls).toHaveProperty('ca', certificates.read(certificates.file('server.crt')));
   });
 
   it('give the Sentinels their own credentials and TLS settings', () => {
