@@ -1,4 +1,4 @@
-// The manual's advice on steps that a timeout, a cancellation or a shutdown interrupts.
+// The manual's advice on steps that a failure, a timeout, a cancellation or a shutdown interrupts.
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -63,6 +63,27 @@ describe('a stream that closes without an error when it is aborted', () => {
     expect(await queue.runToCompletion(id)).toMatchObject({ state: 'cancelled' });
     expect(seen).toEqual([undefined]);
   });
+});
+
+it('concurrent steps charge once although the mail fails twice, first during the charge', async () => {
+  const calls = { charges: 0, mails: 0 };
+  const provider = {
+    async charge() {
+      const payment = `payment-${++calls.charges}`;
+      await eventually('the mail', () => calls.mails > 0);
+      // The mail's failure needs these turns of the event loop to reach the handler.
+      for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
+      return payment;
+    },
+    sendMail() {
+      if (++calls.mails <= 2) throw new Error('unavailable');
+    },
+  };
+  const { confirm } = await guide.section('Concurrent steps').block<{ confirm: (...args: unknown[]) => Promise<string> }>(0, {}, provider);
+  const queue = await createTestQueue({ handlers: [orchd.defineJob('order').handler(({ id }, ctx) => confirm(ctx, id, '7'))], log });
+  const { id } = await queue.enqueue({ type: 'order' });
+  const job = await queue.runToCompletion(id).finally(() => queue.close());
+  expect([job.result, calls]).toEqual(['payment-1', { charges: 1, mails: 3 }]);
 });
 
 it('a workflow stops between two steps in a shutdown, and continues without a repeat or a failed attempt', async () => {

@@ -70,7 +70,10 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
         if (this.#steps.stopped && !this.#steps.isFailure(thrown)) await this.#steps.stopped.catch(() => undefined);
         await close();
         // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
-        return port.signals.signal.aborted ? thrown : this.#steps.unwind(thrown).catch(() => thrown);
+        if (port.signals.signal.aborted) return thrown;
+        const error = await this.#steps.unwind(thrown).catch(() => thrown);
+        this.#steps.warnOfUnfinished(error);
+        return error;
       },
     };
   }

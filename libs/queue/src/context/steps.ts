@@ -11,6 +11,7 @@ import type { History } from './history.js';
 import { interruptionOf, warnOfLateValue } from './late-values.js';
 import type { Turn } from './outcome-order.js';
 import type { Call } from './pause-order.js';
+import { listed } from './shape-warnings.js';
 import { handled, runningStep, type StepScheduler } from './step-scheduler.js';
 import { failedAttempt, optionsOf, runAndSave, withSignal, withTimeout, type AttemptOutcome, type StepFunction } from './step-attempt.js';
 import type { StepLog } from './step-log.js';
@@ -36,6 +37,8 @@ export class Steps {
   stopped: Promise<never> | null = null;
   /** For each error, the name of the innermost step that has thrown it. */
   readonly #throwers = new Map<unknown, string>();
+  /** The steps whose function has started, and has neither failed nor produced a value. */
+  readonly #unfinished = new Set<Call>();
   #hasRunStep = false;
 
   constructor(
@@ -72,6 +75,14 @@ export class Steps {
     if (this.history.isRevived(state, true)) return this.log.save('attempts', name, undefined).then(() => runAgain(name));
     const error = new Error(`step '${name}' failed after ${state.failed} attempt${state.failed === 1 ? '' : 's'}`, { cause: thrown });
     return fatal(error, state.deliberate ?? isDeliberate(thrown));
+  }
+
+  /** Waiting for the running steps instead could hang the job or save half a value, because they may depend on the branch that failed. */
+  warnOfUnfinished(error: unknown): void {
+    if (this.#unfinished.size === 0) return;
+    const outcome = outcomeOf(error);
+    if (outcome?.verb === 'discard') return;
+    void handled(this.port.call('warnOfRepeat', { message: unfinishedWarning([...this.#unfinished]), usesAttempt: outcome === null }));
   }
 
   /** A saved outcome is replayed before the arguments are checked, because they may no longer be valid (W3). */
@@ -165,6 +176,7 @@ export class Steps {
     this.#hasRunStep = true;
     const { readsOutsideSteps } = port.signals;
     const save = async (value: unknown, transaction?: AnyTransaction): Promise<string> => {
+      this.#unfinished.delete(call);
       // A step that listens may have returned early because of a cancellation, and a retry of the job would then skip its work.
       const listens = frame.hasReadSignal === true || port.signals.readsOutsideSteps > readsOutsideSteps;
       if (listens && port.signals.forSteps.aborted) throw transaction === undefined ? port.signals.forSteps.reason : leaseLost(name);
@@ -181,10 +193,12 @@ export class Steps {
       return await runAndSave(name, { save, reread: () => log.reread('step', name) }, (complete) =>
         withTimeout(port, timeoutMs, (signal) => {
           const step = withSignal({ complete, attempt }, signal, frame);
+          this.#unfinished.add(call);
           return lastValue(call.run(step), step);
         }),
       );
     } finally {
+      this.#unfinished.delete(call);
       if (log.get('step', name) === undefined) void handled(port.call('leaveStep', { name }));
     }
   }
@@ -221,6 +235,13 @@ function standstillWarning(name: string): string {
   return (
     `the shutdown began before step '${name}' could start, so this delivery has run no step. ` +
     'If that happens every time, move the slow code before that step into a step of its own'
+  );
+}
+
+function unfinishedWarning(calls: readonly Call[]): string {
+  return (
+    `the handler threw before ${listed(calls)} had finished, so that work may be repeated. ` +
+    'Await concurrent steps with Promise.allSettled before Promise.all'
   );
 }
 

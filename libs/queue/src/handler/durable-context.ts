@@ -29,6 +29,9 @@ export interface WorkflowContext extends HandlerContext {
    *
    * The step runs again if the process dies before the value is saved. {@link StepAttempt.complete} closes that gap on PostgreSQL.
    *
+   * The step can also run again if the attempt fails while `run` is running, as when another branch of `Promise.all` rejects. Await
+   * concurrent steps with `Promise.allSettled` first. In a loop, name steps by an index or an id, because names are logged and not encrypted.
+   *
    * Open a transaction inside `run`, never around the step, as `@Transactional()` on the handler does. A later wait or error would roll
    * the writes back, while the step stays saved.
    */

@@ -445,6 +445,8 @@ function contextCalls(
   durable: DurableCallHandler,
   loop: WorkerLoop,
 ): ContextCallTable {
+  const warnOnce: ContextCallTable['warnOnce'] = async ({ job }, { topic, message }) =>
+    deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true });
   return {
     ...durable.calls,
     send: async ({ job, isActive }, { json }) => {
@@ -452,8 +454,11 @@ function contextCalls(
     },
     awaitSteps: async (delivery) => loop.onAwaitSteps?.(delivery),
     warn: async ({ job }, { message }) => jobLog(log, job).warn(`${jobLabel(job)}: ${message}`),
-    warnOnce: async ({ job }, { topic, message }) =>
-      deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true }),
+    warnOnce,
+    warnOfRepeat: async (delivery, { message, usesAttempt }) => {
+      if (usesAttempt && (await durable.calls.isLastAttempt(delivery, {}))) return;
+      await warnOnce(delivery, { topic: 'unfinished step', message });
+    },
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
     complete: (delivery, completion) => settler.complete(delivery, completion),
   };

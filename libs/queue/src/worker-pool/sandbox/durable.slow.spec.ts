@@ -43,6 +43,17 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
+  it('warns if it throws while a step is running, except in its last attempt', async () => {
+    f.handler(
+      'main',
+      `export const handle = (job, ctx) =>
+         Promise.all([ctx.step('charge', () => new Promise(() => {})), ctx.step('mail', () => Promise.reject(new Error('503')))]);`,
+      { maxAttempts: 2, backoff: { delayMs: 1 } },
+    );
+    await f.dead(await f.enqueue('main'));
+    expect(f.logged.filter((line) => line.includes("threw before ctx.step('charge') had finished"))).toHaveLength(1);
+  });
+
   it('receives an invalid child as a final failure, which a retry only replays', async () => {
     f.handler(
       'main',
