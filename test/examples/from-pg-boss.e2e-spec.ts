@@ -7,6 +7,7 @@ import { Guide } from '../harness/guide.js';
 
 const DAY_MS = 86_400_000;
 const guide = new Guide('getting-started/from-pg-boss.md');
+const helpers = await new Guide('getting-started/from-bullmq.md').block<object>(1, { orchd });
 const data = { to: 'ada@example.org' };
 const ignore = (): void => undefined;
 
@@ -42,7 +43,7 @@ describePostgres('docs/getting-started/from-pg-boss.md', () => {
   });
   afterEach(() => queue.close());
 
-  const row = <T>(label: string, variables = {}) => guide.row<T>(label, { queue, sendMail, data, id: 'ada', ...variables });
+  const row = <T>(label: string, variables = {}) => guide.row<T>(label, { ...helpers, queue, sendMail, data, id: 'ada', ...variables });
   const send = async (label: string, variables = {}) => queue.enqueue(await row<orchd.JobRequest>(label, variables));
 
   async function runAll(): Promise<void> {
@@ -85,6 +86,22 @@ describePostgres('docs/getting-started/from-pg-boss.md', () => {
     expect(seen).toEqual([1, 1, 1, 2, 2, 2]);
   });
 
+  it.each(['getJobById', 'update', 'cancel', 'deleteJob', 'retry'])('limits boss.%s to its own queue', async (method) => {
+    queue.setWorkers('accounts', 1);
+    for (const id of ['mail', 'accounts']) {
+      await queue.enqueue(sendMail.request({ to: 'nobody' }, { id, queue: id, delayMs: DAY_MS }));
+      if (method === 'retry') await queue.cancel(id);
+    }
+    const [own, other] = [await queue.get('mail'), await queue.get('accounts')];
+    const call = (id: string) => row(`boss.${method}`, { id }).catch((error: orchd.OrchdError) => error.code);
+    const isRead = method === 'getJobById';
+    expect(await call('accounts')).toBe(isRead ? null : 'not_found');
+    expect(await queue.get('accounts')).toEqual(other);
+    const answer = await call('mail');
+    if (isRead) expect(answer).toEqual(own);
+    else expect(await queue.get('mail')).not.toEqual(own);
+  });
+
   it('updates and finds a waiting job', async () => {
     const { id } = await queue.enqueue(sendMail.request({ to: 'nobody' }, { delayMs: DAY_MS }));
     await row('boss.update', { id });
@@ -93,8 +110,8 @@ describePostgres('docs/getting-started/from-pg-boss.md', () => {
 
   it("passes a schedule's data to its jobs", async () => {
     await row('boss.schedule');
-    await queue.schedules.run('ada');
-    await queue.schedules.delete('ada');
+    await queue.schedules.run('mail:ada');
+    await queue.schedules.delete('mail:ada');
     expect(await queue.list()).toMatchObject({ jobs: [{ payload: data }] });
   });
 

@@ -1,9 +1,11 @@
 // Code that is moved to orchd as the manual advises has to behave as it did before, also under faults.
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { Controller, Param, Post, type DynamicModule } from '@nestjs/common';
+import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
 import { setImmediate } from 'node:timers/promises';
 import * as orchd from 'orchd';
-import { JobHandler, QueueModule, QueueService, WorkerPool, WorkerPoolModule, type JobOf } from 'orchd/queue';
+import { JobHandler, OnJobEvent, QueueModule, QueueService, WorkerPool, WorkerPoolModule, type JobOf } from 'orchd/queue';
 import { StorageModule } from 'orchd/storage';
 import { RedisStorageAdapter } from 'orchd/storage/redis';
 import { createTestQueue, ManualClock } from 'orchd/testing';
@@ -12,10 +14,14 @@ import { describeRedis } from '../../libs/storage/src/adapters/redis/redis-serve
 import { Guide } from '../harness/guide.js';
 import { eventually } from '../harness/index.js';
 
+// One test can wait for a lease to expire.
+jest.setTimeout(300_000);
+
 const HOUR_MS = 3_600_000;
 const START = Date.parse('2030-01-01T00:00+09:00');
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const fromBullMQ = new Guide('getting-started/from-bullmq.md');
+const helpers = await fromBullMQ.block<Record<'storageDefaults' | 'queueDefaults' | 'workerDefaults', object>>(1, { orchd });
 
 const opened: { close(): Promise<unknown> }[] = [];
 afterEach(async () => {
@@ -23,7 +29,7 @@ afterEach(async () => {
 });
 
 async function open(handlers: orchd.CreateQueueOptions['handlers']) {
-  const queue = await createTestQueue({ handlers, log, startAt: START });
+  const queue = await createTestQueue({ handlers, queues: { default: 16, mail: 1, accounts: 1 }, log, startAt: START });
   opened.push(queue);
   return queue;
 }
@@ -116,11 +122,96 @@ describe('a job that ran on BullMQ', () => {
   });
 
   it('keeps the stack frames of its last attempt', async () => {
-    const { queue } = await openFailing((handle) => ({ send: handle }));
-    const { id } = await queue.enqueue({ type: 'send', maxAttempts: 1 });
+    const { queue } = await openFailing((handle) => [sendMail.handler(handle)]);
+    const { id } = await queue.enqueue(sendMail.request('ada'));
     await queue.drain();
-    const [innermost] = await fromBullMQ.row<unknown[]>('job.stacktrace', { queue, id });
+    const [innermost] = await fromBullMQ.row<unknown[]>('job.stacktrace', { ...helpers, queue, id });
     expect(JSON.stringify(innermost)).toMatch(/at .*moving\.e2e-spec\.ts:\d+/);
+  });
+
+  /** Gives the queues `mail` and `accounts` one job each, whose id is the name of its queue. */
+  async function openTwoQueues(delayMs: number) {
+    const reset = orchd.defineJob<string>('password.reset', { queue: 'accounts', maxAttempts: 1 });
+    const { queue } = await openFailing((handle) => [sendMail.handler(handle), reset.handler(handle)]);
+    await queue.enqueueMany([sendMail.request('ada', { id: 'mail', delayMs }), reset.request('secret', { id: 'accounts', delayMs })]);
+    await queue.advance(1);
+    return { queue, row: (label: string, id: string) => fromBullMQ.row(label, { ...helpers, queue, id, data: 'changed' }) };
+  }
+
+  it.each(['queue.getJob(id)', 'job.stacktrace'])('is shown by %s only in its own queue', async (label) => {
+    const { row } = await openTwoQueues(0);
+    expect(await row(label, 'mail')).toBeTruthy();
+    for (const id of ['accounts', 'missing', 'not an id']) expect(await row(label, id)).toBeFalsy();
+  });
+
+  it.each(['job.retry()', 'job.promote()', 'job.updateData(data)', 'job.remove()'])(
+    'is changed by %s only in its own queue',
+    async (label) => {
+      const { queue, row } = await openTwoQueues(label === 'job.retry()' ? 0 : HOUR_MS);
+      const [own, other] = [await queue.get('mail'), await queue.get('accounts')];
+      await expect(row(label, 'accounts')).rejects.toMatchObject({ code: 'not_found' });
+      await row(label, 'mail');
+      expect(await queue.get('accounts')).toEqual(other);
+      expect(await queue.get('mail')).not.toEqual(own);
+    },
+  );
+
+  it('has its times, result and reason, which enqueue does not return', async () => {
+    const queue = await open([
+      sendMail.handler(({ payload }) => {
+        if (payload === 'nobody') throw new Error('no such address');
+        queue.clock.advance(5);
+        return 'sent';
+      }),
+    ]);
+    const outcome = await queue.enqueue(sendMail.request('ada', { id: 'ada', delayMs: 1000 }));
+    expect(outcome).toEqual({ id: 'ada', state: 'delayed', queue: 'mail', type: 'mail.send', created: true });
+    await queue.enqueue(sendMail.request('nobody', { id: 'nobody' }));
+    await queue.advance(2000);
+    const job = await queue.get('ada');
+    const labels = ['job.timestamp', 'processedOn', 'finishedOn', 'returnvalue', 'an existing job'];
+    expect(await Promise.all(labels.map((label) => fromBullMQ.row(label, { queue, job })))).toEqual([
+      START,
+      START + 1000,
+      START + 1005,
+      'sent',
+      'sent',
+    ]);
+    expect(await fromBullMQ.row('failedReason', { job: await queue.get('nobody') })).toBe('no such address');
+  });
+
+  async function openAsync(workerDefaults: object, providers: (new () => object)[] = []) {
+    const pool = await fromBullMQ.row<DynamicModule>('registerQueueAsync', { WorkerPoolModule, workerDefaults });
+    const imports = [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(helpers.queueDefaults), pool];
+    const app = await Test.createTestingModule({ imports, providers }).compile();
+    opened.push(await app.init());
+    return app.get(QueueService);
+  }
+
+  it('gets its defaults from a factory in a process that only enqueues', async () => {
+    const queue = await openAsync({ ...helpers.workerDefaults, workers: 0 });
+    const { id } = await queue.enqueue({ type: 'mail.send', queue: 'mail' });
+    expect(await queue.get(id)).toMatchObject({ state: 'ready', maxAttempts: 3 });
+  });
+
+  it('runs in a queue from a factory, and reports its progress to a listener', async () => {
+    const source = `export class Mail { @JobHandler(sendMail) send(job, ctx) { ctx.progress(50); return reported(); }
+      ${fromBullMQ.quote(/`(@OnJobEvent\('progress'[^`]+)`/)} }`;
+    const percents: number[] = [];
+    const { Mail } = await new Guide('the listener', ['```ts', source, '```'].join('\n')).block<{ Mail: new () => object }>(
+      0,
+      {},
+      {
+        JobHandler,
+        OnJobEvent,
+        sendMail,
+        reported: () => eventually('the progress', () => percents.length),
+        console: { log: (percent: number) => percents.push(percent) },
+      },
+    );
+    const queue = await openAsync(helpers.workerDefaults, [Mail]);
+    await queue.enqueueAndWait(sendMail.request('ada'));
+    expect(percents).toEqual([50]);
   });
 
   it('runs in Nest in a queue that is made at run time, and waits while its workers are paused', async () => {
@@ -158,7 +249,6 @@ describeRedis("an application with BullMQ's defaults", () => {
   const redis = useRedis();
 
   it("enqueues through an outage that outlasts orchd's default", async () => {
-    const { storageDefaults } = await fromBullMQ.block<{ storageDefaults: object }>(1, {});
     const clock = new ManualClock(Date.now());
     async function connect(options: object) {
       const adapter = new RedisStorageAdapter({ ...options, url: redis.server.url, clock });
@@ -166,7 +256,7 @@ describeRedis("an application with BullMQ's defaults", () => {
       opened.push(queue);
       return queue;
     }
-    const queues = [await connect({}), await connect(storageDefaults)];
+    const queues = [await connect({}), await connect(helpers.storageDefaults)];
     await redis.server.kill();
     for (const queue of queues) {
       await eventually('the outage', () =>
@@ -185,5 +275,76 @@ describeRedis("an application with BullMQ's defaults", () => {
       return (await queues[1]!.counts('default').catch(() => null))?.ready;
     });
     expect(await outcomes).toMatchObject([{ reason: { code: 'storage_unavailable' } }, { status: 'fulfilled' }]);
+  });
+});
+
+describeRedis("a Nest application with BullMQ's defaults", () => {
+  const redis = useRedis('file', '--appendonly', 'yes', '--appendfsync', 'always');
+  const [CLIENTS, REQUESTS, KILL_EVERY] = [20, 1000, 200];
+
+  it("runs every request's job, although Redis is killed four times", async () => {
+    const notify = orchd.defineJob<string>('notify', { queue: 'mail' });
+    const ran = new Set<string>();
+    const errors: unknown[] = [];
+    const restarts: Promise<void>[] = [];
+    let received = 0;
+
+    @Controller()
+    class Notifications {
+      constructor(private readonly queue: QueueService) {}
+
+      @Post(':user')
+      async add(@Param('user') user: string) {
+        const enqueued = this.queue.enqueue(notify.request(user)).catch((error: unknown) => errors.push(error));
+        if (++received % KILL_EVERY === 0 && received < REQUESTS) restarts.push(restart(restarts.at(-1)));
+        await enqueued;
+      }
+    }
+    class Processor {
+      @JobHandler(notify)
+      send(job: JobOf<typeof notify>) {
+        ran.add(job.payload);
+      }
+    }
+    async function restart(previous?: Promise<void>) {
+      await previous;
+      // A frozen server cannot reply, so an enqueue is in flight when it is killed.
+      redis.server.freeze(true);
+      await setImmediate();
+      await redis.server.kill();
+      await redis.server.begin();
+    }
+
+    const imports = [
+      StorageModule.forRoot({ ...helpers.storageDefaults, storage: 'redis', redisUrl: redis.server.url }),
+      QueueModule.forRoot(helpers.queueDefaults),
+      WorkerPoolModule.forRoot(helpers.workerDefaults),
+      QueueModule.forFeature({ name: 'mail', workers: 4 }),
+    ];
+    const module = await Test.createTestingModule({ imports, controllers: [Notifications], providers: [Processor] }).compile();
+    const app = module.createNestApplication(new FastifyAdapter({ forceCloseConnections: true }), { logger: false });
+    opened.push(app);
+    await app.listen(0, '127.0.0.1');
+    const url = await app.getUrl();
+
+    let sent = 0;
+    async function client() {
+      while (sent < REQUESTS) {
+        const response = await fetch(`${url}/${sent++}`, { method: 'POST' });
+        expect([response.status, await response.text()]).toEqual([201, '']);
+      }
+    }
+    await Promise.all(Array.from({ length: CLIENTS }, client));
+    await Promise.all(restarts);
+    // If the reply to a claim was lost, its jobs can stay active until their leases expire.
+    await eventually(
+      'an empty queue',
+      async () => {
+        const { ready, delayed, active } = await app.get(QueueService).counts('mail');
+        return ready + delayed + active === 0;
+      },
+      200_000,
+    );
+    expect({ kills: restarts.length, ran: ran.size, errors: errors.length }).toEqual({ kills: 4, ran: REQUESTS, errors: 0 });
   });
 });
