@@ -116,6 +116,22 @@ function itRepeatsNothing(storage: Storage, outages: readonly Outage[]): void {
   );
 }
 
+function itResendsToReplica(storage: Storage): void {
+  it.concurrent(`resends the enqueues in flight to a promoted replica on ${storage}`, () =>
+    onFleet(storage, 'failover', async (fleet) => {
+      const queue = await fleet.start({ resendEnqueues: true, outageWaitMs: 3_600_000 });
+      fleet.open('early');
+      const request = { type: 'job.plain', payload: 'early', group: { key: 'account', limit: 1 } };
+      let calls: Promise<{ id: string }>[] = [];
+      await fleet.site.interrupt(1000, () => void (calls = Array.from({ length: 20 }, () => queue.enqueue(request))));
+      const ids = (await Promise.all(calls)).map(({ id }) => id);
+      await fleet.finish(ids);
+      expect(fleet.starts).toEqual(ids);
+      expect(ids).toHaveLength(20);
+    }),
+  );
+}
+
 const SANDBOXED = `
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -178,6 +194,7 @@ describePostgres('an outage', () => {
     itRepeatsNothing('remote', ['restart', 'freeze']);
     for (const storage of ['redis', 'postgres', 'remote'] as const) itStopsHandlers(storage);
     for (const storage of ['redis', 'postgres'] as const) itRecoversFromKill(storage);
+    for (const storage of ['redis', 'postgres', 'pgbouncer'] as const) itResendsToReplica(storage);
 
     it.concurrent.each(['redis', 'postgres'] as const)('loses no work of new workers next to 0.8.0 on %s', (storage) =>
       onFleet(storage, 'restart', async (fleet) => {

@@ -18,9 +18,11 @@ const outageWaitMs = 500;
 type Scenario = (scene: Scene) => Promise<void>;
 
 /** Runs a scenario in a new process, and then checks what must hold after any fault. */
-async function play(scenario: Scenario, site: Site, name: string, random: SeededRandom): Promise<void> {
+async function play(scenario: Scenario, site: Site, name: string, random: SeededRandom, options: object): Promise<void> {
   const proxy = await TcpProxy.before(site.port);
-  const app = new Application(name, site.settings(proxy.port));
+  const settings: { redisOptions?: object } = site.settings(proxy.port);
+  Object.assign(settings.redisOptions ?? settings, options);
+  const app = new Application(name, settings);
   try {
     await scenario({ site, proxy, app, random });
     await app.until('the process is ready', () => app.insist<boolean>('isReady'));
@@ -87,12 +89,12 @@ describePostgres('slow and silent servers', () => {
     };
 
     let tests = 0;
-    function itPlays(title: string, scenario: Scenario, kinds = Object.keys(sites)): void {
+    function itPlays(title: string, scenario: Scenario, kinds = Object.keys(sites), options = {}): void {
       for (const kind of kinds) {
         const number = ++tests;
         const name = `test_${number}`;
         it.concurrent(`${title} (${kind})`, () =>
-          seeded(async ({ seed }) => play(scenario, await sites[kind]!(name), name, new SeededRandom(seed * 100 + number))),
+          seeded(async ({ seed }) => play(scenario, await sites[kind]!(name), name, new SeededRandom(seed * 100 + number), options)),
         );
       }
     }
@@ -102,5 +104,6 @@ describePostgres('slow and silent servers', () => {
     itPlays('is not ready while its server stalls, and its rejected calls never take effect', stalledServer);
     itPlays('replaces all idle connections after one was silent', silentConnections, ['PostgreSQL', 'PgBouncer']);
     itPlays('starts although a silent connection holds the lock on the schema', silentMigration, ['PostgreSQL']);
+    itPlays('finishes resent jobs after random faults', randomFaults, ['PostgreSQL', 'PgBouncer', 'Redis'], { resendEnqueues: true });
   });
 });

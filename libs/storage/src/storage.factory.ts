@@ -108,9 +108,9 @@ export async function locateStorage(
 }
 
 function redisOptions(settings: ResolvedStorageSettings, warn: StorageSettings['warn']) {
-  const { redisUrl: url, redisPrefix: prefix, outageWaitMs, credentials } = settings;
+  const { redisUrl: url, redisPrefix: prefix, outageWaitMs, resendEnqueues, credentials } = settings;
   const logins = credentials ? new LoginFunction(credentials) : LoginFile.of('ORCHD_REDIS_URL', url, splitRedisUrl, warn);
-  return { url, prefix, ioredis: accessOptions(url, settings), outageWaitMs, logins, warn };
+  return { url, prefix, ioredis: accessOptions(url, settings), outageWaitMs, resendEnqueues, logins, warn };
 }
 
 function postgresOptions(settings: ResolvedStorageSettings, warn?: StorageSettings['warn']) {
@@ -121,6 +121,7 @@ function postgresOptions(settings: ResolvedStorageSettings, warn?: StorageSettin
     durability: settings.postgresDurability,
     connections: settings.postgresConnections - 1, // The listening connection is not part of the pool.
     outageWaitMs: settings.outageWaitMs,
+    resendEnqueues: settings.resendEnqueues,
     logins: postgresLogins(settings, warn),
     warn,
   };

@@ -76,6 +76,51 @@ describe('OutageGate', () => {
     await pass(1000);
   }
 
+  describe('with resends', () => {
+    /** Returns a call whose sends fail with these errors, each of which breaks the connection. */
+    const failing =
+      (...errors: Error[]) =>
+      async (): Promise<void> => {
+        await write('resent')();
+        const error = errors.shift();
+        if (error === undefined) return;
+        gate.lost(error);
+        throw error;
+      };
+    const doubt = new OrchdError('outcome_unknown', 'the first reply was lost');
+
+    it('keeps the call ahead of later ones', async () => {
+      const first = watch(gate.inOrder(failing(doubt), null, 1));
+      await setImmediate();
+      watch(gate.inOrder(write('later')));
+      await pass(1000);
+      expect([first.outcome, executed]).toEqual(['resolved', ['resent', 'resent', 'later']]);
+    });
+
+    it.each(['storage_full', 'conflict', 'outcome_unknown'] as const)('reports the first doubt instead of a later %s', async (code) => {
+      const later = new OrchdError(code, 'later');
+      await Promise.all([expect(gate.inOrder(failing(doubt, later, later), null, 2)).rejects.toBe(doubt), pass(1000)]);
+    });
+
+    it.each([
+      ['the wait expires', () => pass(WAIT_MS + 1000)],
+      ['the gate closes', () => gate.close()],
+    ])('reports the doubt if %s', async (_, stopWaiting) => {
+      const call = watch(gate.inOrder(failing(doubt), null, 2));
+      isUp = false;
+      await pass(1000);
+      expect(call.outcome).toBe('pending');
+      await stopWaiting();
+      await setImmediate();
+      expect(call.outcome).toBe('outcome_unknown');
+    });
+
+    it('does not resend after a failure outside an outage', async () => {
+      await expect(gate.inOrder(() => write('once')().then(() => Promise.reject(doubt)), null, 2)).rejects.toBe(doubt);
+      expect(executed).toEqual(['once']);
+    });
+  });
+
   it('bounds the wait by the age of the outage, never sends a rejected call, and waits again in the next outage', async () => {
     isUp = false;
     const early = watch(gate.inOrder(write('early')));

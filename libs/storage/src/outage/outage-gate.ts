@@ -21,7 +21,9 @@ interface Call {
   readonly batch: Batch;
   readonly send: () => Promise<unknown>;
   readonly resolve: (value: never) => void;
-  readonly reject: (error: unknown) => void;
+  reject: (error: unknown) => void;
+  /** How often the call may still be sent again after `outcome_unknown`. */
+  resends: number;
   /** A call that keeps failing although the probes succeed must not wait for ever, so it keeps the deadline of its first outage. */
   expiresMs: number;
 }
@@ -44,7 +46,8 @@ const SUSPENDED_MS = 2000;
 
 /**
  * Makes calls wait while a server is unreachable, and sends them in their original order when it is back. A call that fails with
- * `storage_unavailable` during an outage has had no effect (R15), so it waits too. Any other failure reaches the caller.
+ * `storage_unavailable` during an outage has had no effect (R15), so it waits too. Any other failure reaches the caller, unless it has
+ * asked for resends.
  *
  * Once the outage is older than `waitMs`, the waiting calls are rejected, and new calls succeed or fail without the gate.
  */
@@ -97,9 +100,13 @@ export class OutageGate {
     });
   }
 
-  /** Runs a call after the calls that are already waiting. Rejects with `storage_busy` if there are too many of them. */
-  inOrder<T>(send: () => Promise<T>, batch: Batch = null): Promise<T> {
-    return this.#add(send, true, batch);
+  /**
+   * Runs a call after the calls that are already waiting. Rejects with `storage_busy` if there are too many of them.
+   *
+   * @param resends how often the call is sent again if an outage leaves its outcome unknown
+   */
+  inOrder<T>(send: () => Promise<T>, batch: Batch = null, resends = 0): Promise<T> {
+    return this.#add(send, true, batch, resends);
   }
 
   /** Like `inOrder`, but consecutive reads are replayed together. */
@@ -151,10 +158,10 @@ export class OutageGate {
     return this.#phase === 'down' && this.#isOpen && this.#runMs < this.#expiresMs;
   }
 
-  #add<T>(send: () => Promise<T>, isOrdered: boolean, batch: Batch): Promise<T> {
+  #add<T>(send: () => Promise<T>, isOrdered: boolean, batch: Batch, resends = 0): Promise<T> {
     this.#noticeSuspension();
     return new Promise<T>((resolve, reject) => {
-      const call: Call = { number: ++this.#lastNumber, isOrdered, batch, send, resolve, reject, expiresMs: Infinity };
+      const call: Call = { number: ++this.#lastNumber, isOrdered, batch, send, resolve, reject, resends, expiresMs: Infinity };
       const isBehindOthers = isOrdered && (this.#phase === 'back' || this.#phase === 'replaying');
       if (this.#isWaitingForServer || isBehindOthers) this.#hold(call);
       else void this.#send(call);
@@ -170,12 +177,22 @@ export class OutageGate {
     this.#keepAlive ??= setInterval(() => undefined, MAX_TIMER_MS);
   }
 
+  /** From now on, the call can only fail with its first `outcome_unknown`, because any other error promises that it had no effect (R15). */
+  #holdInDoubt(call: Call, doubt: OrchdError): void {
+    const { reject } = call;
+    call.reject = () => reject(doubt);
+    call.resends--;
+    this.#hold(call);
+  }
+
   async #send(call: Call): Promise<void> {
     if (call.isOrdered) this.#runningOrdered++;
     try {
       call.resolve((await call.send()) as never);
     } catch (error) {
-      if (this.blockedBy !== null && this.#runMs < call.expiresMs && hasCode(error, 'storage_unavailable')) this.#hold(call);
+      const mayWait = this.blockedBy !== null && this.#runMs < call.expiresMs;
+      if (mayWait && hasCode(error, 'storage_unavailable')) this.#hold(call);
+      else if (mayWait && call.resends > 0 && hasCode(error, 'outcome_unknown')) this.#holdInDoubt(call, error);
       else call.reject(error);
     }
     if (call.isOrdered) this.#runningOrdered--;

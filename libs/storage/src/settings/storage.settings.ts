@@ -1,6 +1,6 @@
 import { InvalidArgumentError, refuseUnknownOptions, type Clock, type StorageAdapter } from '../contract/index.js';
 import { rephrased } from '../contract/errors.js';
-import { checkInteger } from '../contract/value-checks.js';
+import { checkFlag, checkInteger } from '../contract/value-checks.js';
 import { NO_KEY } from '../encryption/ciphertext.js';
 import { parseKeys } from '../encryption/key-list.js';
 import type { Credentials, ExpiringCredentials } from '../login/login-source.js';
@@ -103,6 +103,12 @@ export interface StorageSettings extends RedisAccess {
    */
   readonly outageWaitMs?: number;
   /**
+   * On Redis and PostgreSQL, sends an enqueue again if an outage has interrupted it, instead of rejecting with `outcome_unknown`. A job that
+   * is deleted between two sends then runs twice, even with `atMostOnce`, so combine `removeOnDone` and `removeOnDead` with a `dedupeKey`.
+   * Calls with a transaction, `unique` or `debounce` are never resent. Other storages ignore this option. It has no variable. Default: false.
+   */
+  readonly resendEnqueues?: boolean;
+  /**
    * How long to wait for another process to release the storage. With 0, opening fails at once with `storage_locked`. With `Infinity`, it
    * waits indefinitely. Variable: `ORCHD_LOCK_WAIT`, which also accepts `forever`. Default: 0 for `createStorage`, and `Infinity` for the
    * module or with `shareDataDir`.
@@ -128,7 +134,8 @@ export interface StorageSettings extends RedisAccess {
 
 /** The settings that locate a storage and give access to it. */
 export type PlaceSettings = Omit<StorageSettings, 'lockWaitMs' | 'force' | 'encryptionKeys' | 'adapter' | 'clock' | 'warn' | 'onReplay'>;
-export type ResolvedStorageSettings = Required<Omit<PlaceSettings, 'credentials'>> & Pick<PlaceSettings, 'credentials'>;
+export type ResolvedStorageSettings = Required<Omit<PlaceSettings, 'credentials' | 'resendEnqueues'>> &
+  Pick<PlaceSettings, 'credentials' | 'resendEnqueues'>;
 
 export const MIN_SEGMENT_BYTES = 64 * 1024;
 export const MAX_SEGMENT_BYTES = 1024 ** 3;
@@ -137,7 +144,8 @@ const MAX_OUTAGE_WAIT_MS = 86_400_000;
 
 /** The values of the settings that have a flag in the service. A string is empty if it is not set. */
 export type StorageFlags = Required<
-  Omit<PlaceSettings, 'postgresPassword' | 'credentials'> & Pick<StorageSettings, 'lockWaitMs' | 'force' | 'encryptionKeys'>
+  Omit<PlaceSettings, 'postgresPassword' | 'credentials' | 'resendEnqueues'> &
+    Pick<StorageSettings, 'lockWaitMs' | 'force' | 'encryptionKeys'>
 >;
 
 export interface StorageSetting<T> extends SettingDefinition<T> {
@@ -239,7 +247,13 @@ function usedBy<const Table extends Record<string, object>>(storage: StorageKind
 
 /** Applies the environment and the defaults. Throws `invalid_argument` with the name of the first bad setting. */
 export function resolveStorageSettings(
-  { postgresPassword, credentials, encryptionKeys: _given, ...settings }: PlaceSettings & Pick<StorageSettings, 'encryptionKeys'>,
+  {
+    postgresPassword,
+    credentials,
+    resendEnqueues,
+    encryptionKeys: _given,
+    ...settings
+  }: PlaceSettings & Pick<StorageSettings, 'encryptionKeys'>,
   env: NodeJS.ProcessEnv = process.env,
   owner = 'the storage',
 ): ResolvedStorageSettings {
@@ -248,7 +262,12 @@ export function resolveStorageSettings(
   if (credentials !== undefined && typeof credentials !== 'function')
     throw new InvalidArgumentError('credentials', 'must be a function that returns { user, password }');
   const values = (Object.keys(table) as (keyof typeof table)[]).map((option) => [option, resolveSetting(option, settings, env)]);
-  return { ...(Object.fromEntries(values) as StorageFlags), postgresPassword: postgresPassword ?? '', credentials };
+  return {
+    ...(Object.fromEntries(values) as StorageFlags),
+    postgresPassword: postgresPassword ?? '',
+    credentials,
+    ...(checkFlag('resendEnqueues', resendEnqueues) && { resendEnqueues }),
+  };
 }
 
 /** A value in code takes precedence over the variable, and both go through the same parser. */
@@ -291,4 +310,9 @@ export function resolveLockWait(lockWaitMs: number | undefined, defaultMs: numbe
 /** Checks the option of an adapter that was created without `createStorage`, and applies the default. */
 export function checkOutageWait(ms: number = DEFAULT_OUTAGE_WAIT_MS): number {
   return checkInteger('outageWaitMs', ms, 0, MAX_OUTAGE_WAIT_MS);
+}
+
+/** Returns whether an adapter resends enqueues, which requires that calls wait for the server. */
+export function checkResending({ resendEnqueues, outageWaitMs }: Pick<StorageSettings, 'resendEnqueues' | 'outageWaitMs'>): boolean {
+  return checkFlag('resendEnqueues', resendEnqueues) && outageWaitMs !== 0;
 }

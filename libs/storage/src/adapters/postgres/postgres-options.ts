@@ -4,7 +4,7 @@ import { checkChoice, checkFlag, checkInteger } from '../../contract/value-check
 import type { SplitUrl } from '../../login/login-file.js';
 import type { LoginSource } from '../../login/login-source.js';
 import { trueOrFalse } from '../../settings/setting-text.js';
-import { checkOutageWait, POSTGRES_DURABILITIES, type PostgresDurability } from '../../settings/storage.settings.js';
+import { checkOutageWait, checkResending, POSTGRES_DURABILITIES, type PostgresDurability } from '../../settings/storage.settings.js';
 import { parseUrl } from '../../settings/setting-slips.js';
 
 /** A password, or a function that returns the current one. The function is called for each new connection. */
@@ -34,6 +34,8 @@ export interface PostgresStorageOptions {
   readonly durability?: PostgresDurability;
   /** During an outage, calls wait for the server until the outage is this old. With 0, they fail at once. Default: 15,000. */
   readonly outageWaitMs?: number;
+  /** Sends an enqueue again if an outage has interrupted it. A job that is deleted between two sends runs twice. Default: false. */
+  readonly resendEnqueues?: boolean;
   /** Called when the server is lost or recovers, and for settings that have no effect. */
   readonly warn?: Warn;
   /** Replaces the clock of the adapter's timers, for tests. Job timestamps always come from the server. */
@@ -71,6 +73,7 @@ export interface CheckedOptions extends Database {
   readonly pipeline: boolean;
   readonly durability: PostgresDurability;
   readonly outageWaitMs: number;
+  readonly resendEnqueues: boolean;
 }
 
 export const DEFAULT_SCHEMA = 'orchd';
@@ -96,6 +99,7 @@ export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOp
     pipeline: flagParameter(url, 'pipeline'),
     durability: checkChoice('durability', durability, POSTGRES_DURABILITIES),
     outageWaitMs: checkOutageWait(options.outageWaitMs),
+    resendEnqueues: checkResending(options),
   };
 }
 

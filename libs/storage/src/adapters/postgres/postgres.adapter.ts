@@ -21,6 +21,7 @@ import { sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';
 import { OutageGate } from '../../outage/outage-gate.js';
+import { canResend, enqueueWithResends } from '../../outage/resent-enqueue.js';
 import { Broadcaster } from './connection/broadcaster.js';
 import { LockWaits } from './connection/lock-waits.js';
 import { forwardsNotifications } from './connection/poolers.js';
@@ -238,10 +239,13 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const prepare = (): Promise<void> => this.#prepareFor(need, transaction);
     if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
     const enqueuer = this.#enqueuer;
-    const send = (): Promise<readonly EnqueueOutcome[]> =>
-      need === undefined ? enqueuer.enqueue(jobs) : prepare().then(() => enqueuer.enqueue(jobs));
+    const send = (call = jobs): Promise<readonly EnqueueOutcome[]> =>
+      need === undefined ? enqueuer.enqueue(call) : prepare().then(() => enqueuer.enqueue(call));
+    const batch = enqueuer.batcherOf(jobs);
     try {
-      return [...(await this.#outage.inOrder(send, enqueuer.batcherOf(jobs)))];
+      // The primary key detects a repeated id, so generated ids need no lookup.
+      if (this.#options.resendEnqueues && canResend(jobs)) return await enqueueWithResends(this.#outage, jobs, send, batch);
+      return [...(await this.#outage.inOrder(send, batch))];
     } catch (error) {
       if (hasCode(error, 'storage_full')) this.#watch.failed(error);
       throw error;

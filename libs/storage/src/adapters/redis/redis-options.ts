@@ -17,6 +17,8 @@ export interface RedisStorageOptions {
   readonly commandTimeoutMs?: number;
   /** During an outage, calls wait for the server until the outage is this old. With 0, they fail at once. Defaults to 15,000. */
   readonly outageWaitMs?: number;
+  /** Sends an enqueue again if an outage has interrupted it. A job that is deleted between two sends runs twice. Defaults to false. */
+  readonly resendEnqueues?: boolean;
   /** Additional ioredis options, such as TLS certificates or the address family. A function is called for every new connection. */
   readonly ioredis?: RedisOptions | (() => RedisOptions);
   /** Receives warnings: the connection was lost or restored, the server's durability changed, or the server lost its jobs. */

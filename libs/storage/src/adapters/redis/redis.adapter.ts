@@ -22,6 +22,8 @@ import type { StoredSignal, Transaction, StorageExport } from '../../contract/in
 import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
+import { canResend, enqueueWithResends } from '../../outage/resent-enqueue.js';
+import { checkResending } from '../../settings/storage.settings.js';
 import { MemoryGauge } from './connection/memory-gauge.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
@@ -77,6 +79,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #names: KeyNames;
   readonly #connections: RedisConnections;
   readonly #outage: OutageGate;
+  readonly #resendsEnqueues: boolean;
   readonly #memory: MemoryGauge;
   readonly #runner: ScriptRunner;
   readonly #reads: ReadCalls;
@@ -107,6 +110,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const { clock = realClock, random = Math.random, warn = () => undefined } = options;
     this.#clock = clock;
     this.#random = random;
+    this.#resendsEnqueues = checkResending(options);
     const names = (this.#names = new KeyNames(options.prefix ?? DEFAULT_PREFIX));
     const processId = randomBytes(6).toString('hex');
     const held = (this.#held = new HeldLeases(clock));
@@ -262,6 +266,12 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
+    if (this.#resendsEnqueues && canResend(jobs)) {
+      // Even the first send looks up its ids, because it can arrive after the second one.
+      const send = async (call: EnqueueCall): Promise<EnqueueOutcome[]> =>
+        decodeReply(jobs, await this.#enqueues.push(call.map((job) => ({ ...job, hasNewId: false }))));
+      return enqueueWithResends(this.#outage, jobs, send, this.#enqueues);
+    }
     return decodeReply(jobs, await this.#outage.inOrder(() => this.#enqueues.push(jobs), this.#enqueues));
   }
 

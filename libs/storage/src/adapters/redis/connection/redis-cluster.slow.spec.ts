@@ -95,6 +95,18 @@ describeRedis('Redis Cluster', () => {
     return asked.findIndex(({ status }) => status === 'fulfilled');
   }
 
+  it('resends an enqueue whose connection the node has closed', async () => {
+    const adapter = await opened(servers[0]!.url, 'resent', { resendEnqueues: true, outageWaitMs: 3_600_000 });
+    const owner = servers[await ownerOf('resent')]!;
+    await owner.do('client', 'pause', 3_600_000, 'write');
+    const interrupt = async (): Promise<void> => {
+      await eventually(async () => expect(await owner.do('client', 'list')).toContain('flags=b'));
+      await owner.do('client', 'kill', 'type', 'normal');
+    };
+    await Promise.all([add(adapter), interrupt().finally(() => owner.do('client', 'unpause'))]);
+    expect(await all(adapter)).toHaveLength(1);
+  });
+
   it('tries the next node if the first one accepts connections but does not respond', async () => {
     const prefixes = Array.from({ length: 12 }, (_, i) => `frozen-${i}`);
     const owners = await Promise.all(prefixes.map(ownerOf));

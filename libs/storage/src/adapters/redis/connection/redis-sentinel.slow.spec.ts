@@ -3,7 +3,7 @@
  *
  * @jest-environment node
  */
-import { add, eventually } from '../adapter.fixture.js';
+import { add, all, eventually } from '../adapter.fixture.js';
 import { describeRedis, RedisServer } from '../redis-server.fixture.js';
 import { RedisStorageAdapter } from '../redis.adapter.js';
 
@@ -66,6 +66,18 @@ describeRedis('Redis behind Sentinels', () => {
     master.freeze(true);
     await eventually(() => sentinels[0]!.do('SENTINEL', 'FAILOVER', 'jobs'));
     await goesToNewMaster();
+  });
+
+  it('resends the enqueues in flight to the new master', async () => {
+    const url = `redis+sentinel://127.0.0.1:${sentinels[0]!.port}/jobs`;
+    adapter = new RedisStorageAdapter({ url, resendEnqueues: true, outageWaitMs: FOR_EVER_MS });
+    await adapter.open();
+    await eventually(async () => expect(await sentinels[0]!.do('SENTINEL', 'REPLICAS', 'jobs')).toHaveLength(1));
+    master.freeze(true);
+    const payloads = ['1', '2', '3'];
+    const failover = eventually(() => sentinels[0]!.do('SENTINEL', 'FAILOVER', 'jobs'));
+    await Promise.all([failover, ...payloads.map((payload) => add(adapter!, { payload }))]);
+    expect((await all(adapter)).map(({ payload }) => payload)).toEqual(payloads);
   });
 
   it('tries the next Sentinel when one accepts connections but does not respond', async () => {
