@@ -122,8 +122,8 @@ function itResendsToReplica(storage: Storage): void {
       const queue = await fleet.start({ resendEnqueues: true, outageWaitMs: 3_600_000 });
       fleet.open('early');
       const request = { type: 'job.plain', payload: 'early', group: { key: 'account', limit: 1 } };
-      let calls: Promise<{ id: string }>[] = [];
-      await fleet.site.interrupt(1000, () => void (calls = Array.from({ length: 20 }, () => queue.enqueue(request))));
+      const calls: Promise<{ id: string }>[] = [];
+      await fleet.site.interrupt(1000, () => calls.push(...Array.from({ length: 20 }, () => queue.enqueue(request))));
       const ids = (await Promise.all(calls)).map(({ id }) => id);
       await fleet.finish(ids);
       expect(fleet.starts).toEqual(ids);

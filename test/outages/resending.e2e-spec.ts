@@ -47,7 +47,9 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
     return (await Promise.all([call(), breaking.then(() => proxy.discard())]))[0];
   }
 
-  beforeAll(async () => void (server = await start()));
+  beforeAll(async () => {
+    server = await start();
+  });
   afterAll(() => server.stop());
   beforeEach(async () => {
     tests++;

@@ -39,7 +39,10 @@ function decoratedController(decorators: readonly MethodDecorator[]): Type {
     constructor(...services: ConstructorParameters<typeof HealthController>) {
       super(...services);
       // Guards compare `context.getClass()` with `HealthController`. Nest 12 reads `constructor` only if it does not know the prototype.
-      Object.setPrototypeOf(this, Object.defineProperty(Object.create(Decorated.prototype) as object, 'constructor', { value: HealthController }));
+      Object.setPrototypeOf(
+        this,
+        Object.defineProperty(Object.create(Decorated.prototype) as object, 'constructor', { value: HealthController }),
+      );
     }
   }
   for (const name of ['live', 'ready'] as const) {

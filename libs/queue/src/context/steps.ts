@@ -241,7 +241,7 @@ function standstillWarning(name: string): string {
 function unfinishedWarning(calls: readonly Call[]): string {
   return (
     `the handler threw before ${listed(calls)} had finished, so that work may be repeated. ` +
-    'Await concurrent steps with Promise.allSettled before Promise.all'
+    'Await concurrent steps with Promise.allSettled before the handler throws'
   );
 }
 
