@@ -1,4 +1,5 @@
 // The process of one library in ordinary.bench.mjs. It answers each message of its parent with the result of a command.
+import { LEAN_LIBRARIES } from './ordinary/lean-libraries.mjs';
 import { LIBRARIES } from './ordinary/libraries.mjs';
 import { LOADS } from './ordinary/loads.mjs';
 
@@ -7,7 +8,7 @@ let running;
 
 const COMMANDS = {
   async start({ load, library, settings, options }) {
-    queue = await LIBRARIES[library](settings, options);
+    queue = await (LIBRARIES[library] ?? LEAN_LIBRARIES[library])(settings, options);
     running = await LOADS[load].start(queue, settings, { library, settings, options });
   },
   slice: (ms) => running.slice(ms),

@@ -4,6 +4,7 @@ import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { Report } from './lib/report.mjs';
 import { contendersOf, STORAGES } from './ordinary/contenders.mjs';
+import { installRivals } from './ordinary/install.mjs';
 import { LOADS } from './ordinary/loads.mjs';
 import { sectionsOf, summaryOf } from './ordinary/sections.mjs';
 import { Arena } from './ordinary/arena.mjs';
@@ -11,6 +12,9 @@ import { Arena } from './ordinary/arena.mjs';
 const TURNS = 21;
 
 const { quick, repeats, parts, storages } = readOptions(Object.keys(LOADS), { storages: Object.keys(STORAGES), defaultRepeats: TURNS });
+const selected = storages.flatMap((storage) => parts.flatMap((load) => contendersOf(storage, load)));
+await installRivals(selected.map(({ library }) => library));
+
 const work = workFolder();
 const report = new Report('ordinary', 'Ordinary loads', work);
 const results = [];

@@ -4,6 +4,7 @@ import { LOADS } from './loads.mjs';
 
 const rival = (library, server, loads, name = library) => ({ name, library, server, loads });
 const SMALL = Object.keys(LOADS).filter((load) => LOADS[load].isSmall);
+const BASIC = ['enqueue', 'one-worker', 'four-workers', 'single', 'heavy'];
 
 /** The server on which orchd runs, and the rivals whose enqueues are as durable. A rival takes part only in the loads that it supports. */
 export const STORAGES = {
@@ -11,14 +12,21 @@ export const STORAGES = {
     title: 'WAL',
     server: 'directory',
     rivals: [
-      rival('BullMQ', 'syncedRedis', [...SMALL.filter((load) => load !== 'result-apart'), 'heavy'], 'BullMQ on Redis'),
+      rival('BullMQ', 'syncedRedis', [...SMALL.filter((load) => load !== 'result-apart'), 'single', 'heavy'], 'BullMQ on Redis'),
+      rival('Bee-Queue', 'syncedRedis', BASIC, 'Bee-Queue on Redis'),
+      rival('plainjob', 'directory', BASIC, 'plainjob on SQLite'),
       rival('DBOS', 'postgres', ['steps'], 'DBOS on PostgreSQL'),
     ],
   },
   redis: {
     title: 'Redis',
     server: 'redis',
-    rivals: [rival('BullMQ', 'redis', [...SMALL, 'heavy'])],
+    rivals: [
+      rival('BullMQ', 'redis', [...SMALL, 'single', 'heavy']),
+      rival('Bee-Queue', 'redis', BASIC),
+      rival('GroupMQ', 'redis', [...BASIC, 'groups']),
+      rival('GroupMQ, batched', 'redis', ['heavy', 'groups']),
+    ],
   },
   postgres: {
     title: 'PostgreSQL',
@@ -43,7 +51,7 @@ export function contendersOf(storage, load) {
     orchd('orchd'),
     ...(LOADS[load].isSmall ? [orchd('mixed', { isMixed: true })] : []),
     ...(load === 'count' ? [{ ...orchd('uncounted'), ownLoad: 'enqueue' }] : []),
-    ...(load === 'prefetch' ? [orchd('prefetching', { pool: { prefetch: 128 } })] : []),
+    ...(['prefetch', 'groups'].includes(load) ? [orchd('prefetching', { pool: { prefetch: 128 } })] : []),
     ...(BASELINE ? [orchd('baseline', { checkout: BASELINE })] : []),
     ...others,
   ];

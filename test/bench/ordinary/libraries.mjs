@@ -3,7 +3,7 @@
 // cron schedule in UTC. With the option `queues`, workers serve all of these queues, and `enqueue` uses them in rotation.
 import { loadPackage } from '../lib/checkouts.mjs';
 
-const PAYLOAD = { to: 'ada@example.org', text: 'x'.repeat(200) };
+export const PAYLOAD = { to: 'ada@example.org', text: 'x'.repeat(200) };
 const PLAIN = [{ type: 'job', payload: PAYLOAD }];
 /** Every combination of five types and three priorities, with the metadata of a traced request. */
 const MIXED = Array.from({ length: 15 }, (_, i) => ({
@@ -38,6 +38,7 @@ export const LIBRARIES = {
     };
     return {
       enqueue: (transaction) => (transaction ? queue.enqueue(request(), { transaction }) : queue.enqueue(request())),
+      enqueueInGroup: (key) => queue.enqueue({ ...request(), group: { key, limit: 1 } }),
       enqueuePayload: (payload) => queue.enqueue({ type: 'job', payload }),
       enqueueMany: (count) => queue.enqueueMany(Array.from({ length: count }, request)),
       count: async () => (await queue.counts('default')).ready,

@@ -11,6 +11,7 @@ const COUNTED = { waiting: 30_000, finished: 1000 };
 const BACKLOG = { refill: 20_000, low: 8000 };
 const CALLERS = 32;
 const WORKERS = 16;
+const GROUPS = 100;
 /** On PostgreSQL, concurrent enqueues share a statement, whose array parameters must be escaped. A single job needs no array. */
 const LARGE_PAYLOAD_CALLERS = 8;
 const STEPS = ['a', 'b', 'c', 'd', 'e'];
@@ -36,7 +37,13 @@ export const LOADS = {
     title: 'one job at a time, in longer turns',
     start: (queue, settings) => runBacklog(queue, settings, 1, BACKLOG.refill),
   },
+  single: {
+    ...LARGE,
+    title: 'one caller and one worker',
+    start: (queue) => enqueueAndRun(queue, () => queue.enqueue(), { callers: 1, workers: 1 }),
+  },
   heavy: { ...LARGE, title: `${CALLERS} callers and ${WORKERS} workers`, start: (queue) => enqueueAndRun(queue, () => queue.enqueue()) },
+  groups: { ...LARGE, title: `${GROUPS} ordered groups`, start: enqueueInGroups },
   transactions: { ...LARGE, title: 'enqueue in transactions', start: enqueueInTransactions },
   steps: { ...LARGE, title: 'five durable steps', start: runWorkflows, warmUpCalls: 500 },
   'large-payload': { ...SMALL, isSmall: false, title: 'enqueue 200 kB', start: enqueueLargePayloads, warmUpCalls: 100 },
@@ -140,11 +147,14 @@ export async function analyze(connectionString) {
 async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
   let gate;
   let openGate;
-  const closeGate = () => (gate = new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
+  const closeGate = () => (gate ??= new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
   closeGate();
   let waiting = 0;
   let onEmpty;
+  let deadline = Infinity;
   const stopWorkers = await queue.work(workers, async () => {
+    // The workers of plainjob never yield to the event loop, so a timer alone cannot stop their slice.
+    if (performance.now() >= deadline) closeGate();
     if (gate) await gate;
     if (--waiting === 0) onEmpty?.();
   });
@@ -157,9 +167,11 @@ async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
         await sleep(REST_MS.afterRefill);
       }
       const [before, start] = [waiting, performance.now()];
+      deadline = start + ms;
       openGate();
       await Promise.race([sleep(ms), new Promise((resolve) => (onEmpty = resolve))]);
       closeGate();
+      deadline = Infinity;
       const slice = { calls: before - waiting, ms: performance.now() - start };
       await sleep(REST_MS.afterSlice);
       return slice;
@@ -172,14 +184,25 @@ async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
 }
 
 /** Measures the jobs that `submit` enqueues while workers run them. */
-async function enqueueAndRun(queue, submit) {
+async function enqueueAndRun(queue, submit, { callers = CALLERS, workers = WORKERS } = {}) {
   const jobs = openJobs();
-  const stop = await queue.work(WORKERS, jobs.handler);
+  const stop = await queue.work(workers, jobs.handler);
   const call = (caller) => {
     jobs.add(1);
     return submit(caller);
   };
-  return { slice: (ms) => repeat(ms, CALLERS, call, jobs.drain), stop };
+  return { slice: (ms) => repeat(ms, callers, call, jobs.drain), stop };
+}
+
+/** Returns a function that cycles through the keys of the groups. */
+export function groupRotation() {
+  let sent = 0;
+  return () => `group-${sent++ % GROUPS}`;
+}
+
+function enqueueInGroups(queue) {
+  const nextGroup = groupRotation();
+  return enqueueAndRun(queue, () => queue.enqueueInGroup(nextGroup()));
 }
 
 async function enqueueInTransactions(queue, { postgresUrl }) {
