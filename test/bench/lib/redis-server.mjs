@@ -13,16 +13,17 @@ const EVERY_SECOND = { args: ['--appendonly', 'yes', '--appendfsync', 'everysec'
 
 /**
  * Starts a Redis server in one of the `MODES` or with `everysec`, by default on a free port. It is killed by `stop`, or when this process
- * exits.
+ * exits. `wrapper` is a command that runs the server, such as a profiler.
  */
-export async function startRedis(mode, folder, port) {
+export async function startRedis(mode, folder, port, wrapper = []) {
   port ??= await freePort();
   const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', ...(MODES[mode] ?? EVERY_SECOND).args];
-  const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const [program, ...rest] = [...wrapper, 'redis-server', ...args];
+  const child = spawn(program, rest, { stdio: ['ignore', 'pipe', 'inherit'] });
   const kill = () => child.kill('SIGKILL');
   process.once('exit', kill);
   await new Promise((resolve, reject) => {
-    child.once('error', () => reject(new Error('this benchmark needs Redis, but redis-server was not found')));
+    child.once('error', () => reject(new Error(`this benchmark needs ${program}, which was not found`)));
     child.once('exit', (code) => reject(new Error(`redis-server exited with ${code}`)));
     let output = '';
     child.stdout.on('data', (chunk) => {
@@ -33,6 +34,7 @@ export async function startRedis(mode, folder, port) {
   const redis = new Redis({ port, host: '127.0.0.1', protocol: 2 });
   return {
     port,
+    pid: child.pid,
     redis,
     empty: () => redis.flushall(),
     async stop() {
