@@ -6,6 +6,12 @@ import { REMOVALS } from '../lua/removal.lua.js';
 import { SIGNALS } from '../lua/signals.lua.js';
 import { FAILURES } from '../lua/transitions.lua.js';
 
+/** If the plain path has served every operation, this returns before the functions of the operations are created. */
+const ADMIT_AFTER_PLAIN_ACKS = `
+for _, name in ipairs(released_by_plain) do groups().mark_changed(groups().group_named(name)) end
+if args_read == last_arg then return reconcile() end
+`;
+
 /**
  * Applies what workers report about their deliveries. An operation acts only on an active job with exactly the given epoch (R3). Repeating
  * the operation that settled a job succeeds as long as nothing else has happened to the job (R4).
@@ -18,7 +24,7 @@ import { FAILURES } from '../lua/transitions.lua.js';
  */
 export const APPLY_OPERATIONS = scopedFunction(
   'apply_operations(replies, last_arg)',
-  [...TRANSITION_RULES, FAILURES, REMOVALS, SIGNALS],
+  [...TRANSITION_RULES, ADMIT_AFTER_PLAIN_ACKS, FAILURES, REMOVALS, SIGNALS],
   `
 local LOST, HELD, CANCEL_REQUESTED = ${DeliveryReply.lost}, ${DeliveryReply.held}, ${DeliveryReply.cancelRequested}
 -- The field "mark" records how the last delivery was settled: one of these letters, followed by a digest of the arguments.

@@ -16,6 +16,8 @@ local operations_done, claims_done = 1, boundary + 1
 local operation_replies, claim_replies = boundary > 1 and {}, PROCESS ~= nil and { NOW, 0 }
 -- The jobs that the plain path has taken for the next claim, and the stream entries that it has read but not served.
 local taken_by_plain, read_by_plain = nil, nil
+-- The groups in which the plain path has released a slot, and its function for claims, which must run after all operations.
+local released_by_plain, try_plain_claims = {}, nil
 
 -- Returns the replies, which the function has added to, or its error message.
 local function attempt(serve, replies, last_arg)
@@ -49,9 +51,10 @@ export const exchange = script(
     SERVE_CLAIMS,
   ],
   `
-if operations_done < boundary then
+if operations_done < boundary or released_by_plain[1] then
   args_read = operations_done
   operation_replies = attempt(apply_operations, operation_replies, boundary)
+  if try_plain_claims then try_plain_claims() end
 end
 if claims_done < #ARGV then
   args_read = claims_done

@@ -5,11 +5,14 @@ import { DeliveryReply } from './delivery-ops.js';
 /** The total size of the values with their own keys that the plain path returns. Beyond it, the general code budgets the reply. */
 const EXTERNAL_BYTES = 2 ** 17;
 
-/** Acks jobs that have no group, parent, removal or cancellation request. It stops at the first operation that is anything else. */
+/**
+ * Acks jobs that have no parent, removal or cancellation request. It stops at the first operation that is anything else. It releases the
+ * slot of a grouped job, and leaves the admission of the next one to the general code.
+ */
 const PLAIN_ACKS = `
 local function ack_plain_jobs(replies)
   if redis.pcall('HEXISTS', NS .. 'counts', 'done') == 1 then return end
-  local entries_by_lane, entries_by_options = {}, {}
+  local entries_by_lane, entries_by_options, is_composed = {}, {}, {}
   local ids, scored_ids, fields = {}, {}, { 'is', 'done', 'ended', NOW, 'mark', 'a-', false, false }
   while operations_done < boundary do
     local name, id, last_arg = ARGV[operations_done + 1], ARGV[operations_done + 2], operations_done + 3
@@ -24,8 +27,9 @@ local function ack_plain_jobs(replies)
     local options_text = sub(new, space + 1)
     local entries = entries_by_options[options_text]
     if not entries then
-      local queue, priority = match(options_text, '^(%S+) [^+]%S* ?(%d?)')
+      local queue, prefix, priority = match(options_text, '^(%S+) (%+*)[^+!]%S* ?(%d?)')
       if not queue then break end
+      if prefix ~= '' then is_composed[options_text] = true end
       local lane = queue .. ':' .. (priority == '' and '${IMPLIED.priority}' or priority)
       entries = entries_by_lane[lane] or { queue = queue }
       entries_by_lane[lane], entries_by_options[options_text] = entries, entries
@@ -33,6 +37,13 @@ local function ack_plain_jobs(replies)
 
     local size = 6
     fields[6] = 'a-'
+    if is_composed[options_text] then
+      local member = call('HMGET', key, 'slot', 'group1', 'group2', 'parent_at', 'waits')
+      if member[1] ~= '1' or not member[2] or member[3] or member[4] or member[5] == 'group' then break end
+      local group = entries.queue .. ' ' .. member[2]
+      call('SREM', NS .. 'c:slots:' .. group, id)
+      released_by_plain[#released_by_plain + 1], fields[7], fields[8], size = group, 'slot', '', 8
+    end
     if name == 'ack_result' then
       last_arg = last_arg + 2
       fields[6] = 'a' .. ARGV[last_arg - 1]
@@ -49,31 +60,42 @@ local function ack_plain_jobs(replies)
   call_in_slices('ZREM', NS .. 'lease', ids)
   for lane, entries in pairs(entries_by_lane) do delete_entries(NS .. 's:' .. lane, entries) end
   call_in_slices('ZADD', NS .. 'done', scored_ids)
-  for _, entries in pairs(entries_by_lane) do redis.pcall('HINCRBY', NS .. 'counts', 'done ' .. entries.queue, #entries) end
+  for _, entries in pairs(entries_by_lane) do
+    if entries[1] then redis.pcall('HINCRBY', NS .. 'counts', 'done ' .. entries.queue, #entries) end
+  end
 end
 `;
 
 /**
- * Serves claims without a rate or `maxActive`, while the queue is not paused and nothing is due. It takes jobs whose hash is exactly as the
- * plain enqueue wrote it. At the first other job, it hands the claim over to the general code.
+ * Serves claims without a rate or `maxActive`, while the queue is not paused and nothing is due. It takes first deliveries that have only a
+ * payload, metadata, a fingerprint and a group's slot. At the first other job, it hands the claim over to the general code.
  */
 const PLAIN_CLAIMS = `
 local external_bytes = 0
 
 -- Returns the string field at this position of the hash, and the position after it. The string is nil if the reply has no room for it.
+-- A loop would create a string for each piece. A fifth piece of "new" stays unread, so that its job is handed over.
 local function read_pieces(hash, at, id, name, names)
   if hash[at] == name then
     external_bytes = external_bytes + call('STRLEN', NS .. name .. ':' .. id)
     return external_bytes <= ${EXTERNAL_BYTES} and call('GET', NS .. name .. ':' .. id), at + 2
   end
-  local text, piece = '', 1
-  while hash[at] and hash[at] == names[piece] do text, at, piece = piece == 1 and hash[at + 1] or text .. hash[at + 1], at + 2, piece + 1 end
-  return text, at
+  if hash[at] ~= names[1] then return '', at end
+  if hash[at + 2] ~= names[2] then return hash[at + 1], at + 2 end
+  if hash[at + 4] ~= names[3] then return hash[at + 1] .. hash[at + 3], at + 4 end
+  if hash[at + 6] ~= names[4] then return hash[at + 1] .. hash[at + 3] .. hash[at + 5], at + 6 end
+  return hash[at + 1] .. hash[at + 3] .. hash[at + 5] .. hash[at + 7], at + 8
+end
+
+-- Reads the fields that can precede and follow the metadata and the payload, and returns the position after them.
+local function read_extras(hash, at, job)
+  while job[hash[at]] ~= nil do job[hash[at]], at = hash[at + 1], at + 2 end
+  return at
 end
 
 -- Returns false if the claim was handed over. Otherwise it returns the priorities of the queue.
 local function take_plain_jobs(jobs, leases, queue, limit, lease_ms, owner, types)
-  local priorities, is_wanted, payload_pieces, meta_pieces = call('HGET', NS .. 'lanes', queue) or '', {}, ${piecesOf('p')}, ${piecesOf('m')}
+  local priorities, is_wanted, payload_pieces = call('HGET', NS .. 'lanes', queue) or '', {}, ${piecesOf('p')}
   local tab, digest = find(owner, '\\t', 1, true), types ~= '' and redis.sha1hex('${CLEAN_UP_FORMAT_VERSION}' .. types)
   local run, expires_at = NOW .. ' ' .. PROCESS .. ' ' .. sub(owner, 1, tab or -1), nil
   for digit = 1, #priorities do
@@ -86,14 +108,23 @@ local function take_plain_jobs(jobs, leases, queue, limit, lease_ms, owner, type
     for index = 1, #entries do
       local entry, id = entries[index][1], entries[index][2] and entries[index][2][2] or ''
       local key = NS .. 'j:' .. id
-      local hash, meta, payload = redis.pcall('HGETALL', key), nil, nil
+      local hash, meta, payload = redis.pcall('HGETALL', key), '', nil
       local new, at = read_pieces(hash, 1, id, false, NEW_PIECES)
-      meta, at = read_pieces(hash, at, id, 'm', meta_pieces)
+      local job = hash[at] ~= 'p1' and hash[at] ~= 'm1' and hash[at] ~= 'p'
+        and { is = 'ready', entry = false, slot = false, waits = false, turn = false, group1 = false, limit = false, print = false }
+      if job then at = read_extras(hash, at, job) end
+      if hash[at] ~= 'p1' then meta, at = read_pieces(hash, at, id, 'm', ${piecesOf('m')}) end
       payload, at = read_pieces(hash, at, id, 'p', payload_pieces)
-      local is_plain = meta and payload and not hash[at] and find(new, entry .. ' ', 1, true) == 1
+      if job then at = read_extras(hash, at, job) end
+      local space, group = find(new, ' ', 1, true), ''
+      local is_plain = space and meta and payload and not hash[at] and entry == (job and job.entry or sub(new, 1, space - 1))
+      if is_plain and job then
+        if job.limit then group = job.slot == '1' and job.group1 and job.limit .. ' ' .. job.group1 end
+        is_plain = job.is == 'ready' and group and not find(group, '\\n', 1, true)
+      end
       if is_plain and digest then
-        local options_text = sub(new, #entry + 2)
-        is_wanted[options_text] = is_wanted[options_text] or find(types, match(options_text, ' %S+') .. ' ', 1, true)
+        local options_text = sub(new, space + 1)
+        is_wanted[options_text] = is_wanted[options_text] or find(types, ' ' .. match(options_text, ' %+?(%S+)') .. ' ', 1, true)
         is_plain = is_wanted[options_text]
       end
       if not is_plain then
@@ -105,7 +136,8 @@ local function take_plain_jobs(jobs, leases, queue, limit, lease_ms, owner, type
       expires_at = expires_at or int(now + lease_ms)
       if tab then call('HSET', key, 'owner', sub(owner, tab + 1)) end
       call('HSET', key, 'is', 'active', 'epoch', epoch, 'starts', '1', 'run', run)
-      jobs[count], leases[2 * count - 1], leases[2 * count] = epoch .. ' ' .. id .. ' ' .. new .. '\\n' .. meta .. '\\n' .. payload, expires_at, id
+      jobs[count] = epoch .. ' ' .. id .. ' ' .. new .. '\\n' .. group .. '\\n' .. meta .. '\\n' .. payload
+      leases[2 * count - 1], leases[2 * count] = expires_at, id
     end
     if #jobs == limit then break end
   end
@@ -149,13 +181,18 @@ do
   if operation_replies then
 ${PLAIN_ACKS}
     operation_replies = attempt(ack_plain_jobs, operation_replies)
-    if type(operation_replies) == 'string' then operations_done = boundary end
+    if type(operation_replies) == 'string' then operations_done, released_by_plain = boundary, {} end
   end
-  if claim_replies and operations_done == boundary then
+  if claim_replies then
 ${PLAIN_CLAIMS}
-    claim_replies = attempt(serve_plain_claims, claim_replies)
-    if type(claim_replies) == 'string' then claims_done = #ARGV end
+    function try_plain_claims()
+      claim_replies = attempt(serve_plain_claims, claim_replies)
+      if type(claim_replies) == 'string' then claims_done = #ARGV end
+    end
   end
-  if operations_done == boundary and claims_done >= #ARGV then return { operation_replies, claim_replies } end
+  if operations_done == boundary and not released_by_plain[1] then
+    if try_plain_claims then try_plain_claims() end
+    if claims_done >= #ARGV then return { operation_replies, claim_replies } end
+  end
 end
 `;

@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import { checkNewJob, type NewJob } from '../../../contract/index.js';
+import { checkNewJob, type JobRecord, type NewJob } from '../../../contract/index.js';
 import { managedWalk, walk } from '../../../testing/chapters/walk.js';
 import { describeChapters } from '../../../testing/describe-storage-adapter.js';
 import { SeededRandom } from '../../../testing/seeded-random.js';
@@ -65,6 +65,7 @@ describeRedis('the plain path', () => {
   const GENERAL_ONLY = exchange.source.replace(PLAIN_PATH, '');
   const differences: unknown[] = [];
   let plainJobs = 0;
+  let groupedPlainJobs = 0;
   let comparing: Promise<unknown> = Promise.resolve();
 
   /** Runs each call on its own copy of a namespace, and resolves with both replies if the copies are equal afterwards. */
@@ -88,6 +89,7 @@ describeRedis('the plain path', () => {
     const [plain, general] = (replies as Parameters<typeof decodeExchange>[0][]).map(decodeExchange);
     expect(plain).toEqual(general);
     plainJobs += JSON.stringify(replies[0]).match(/"\d+ \S+ \d+-\d+ /g)?.length ?? 0;
+    groupedPlainJobs += JSON.stringify(replies[0]).match(/"\d+ \S+ [\d-]+ \S+ \+/g)?.length ?? 0;
   }
 
   beforeEach(async () => {
@@ -157,5 +159,35 @@ describeRedis('the plain path', () => {
       await Promise.all([...settles, claim()]);
     }
     expect(plainJobs).toBeGreaterThan(10);
+  });
+
+  it.each([1, 2, 3])('stores and returns the same as the general code for groups (seed %d)', async (seed) => {
+    const random = new SeededRandom(seed);
+    const pick = <T>(...values: T[]): T => random.pick(values);
+    const key = () => pick('a', 'b', 'c', 'd', 'e', ' é 1', pick('two\nlines', 'x'.repeat(64), 'x'.repeat(65), 'x'.repeat(250)));
+    const newJob = (): NewJob => ({
+      queue: 'default',
+      type: 'mail',
+      payload: JSON.stringify('x'.repeat(pick(0, 100, 300))),
+      priority: pick(5, 5, 9),
+      group: { key: key(), limit: pick(1, 1, 3) },
+      ...pick<Partial<NewJob>>({}, {}, {}, { meta: { trace: 'abc' } }, { fingerprint: 'request' }, { group: undefined, fingerprint: 'a' }),
+    });
+    const { adapter } = await redis.space.opened();
+    const claim = () =>
+      adapter.claim({ queue: 'default', limit: pick(1, 4, 8), owner: 'spec', leaseMs: 3_600_000, ...pick({}, { types: ['mail'] }) });
+    const ack = (job: JobRecord) => adapter.ack(job, pick(undefined, JSON.stringify('x'.repeat(100))));
+    const nack = (job: JobRecord) => adapter.nack(job, FAILED, { retryInMs: 0 });
+    groupedPlainJobs = 0;
+    let held: JobRecord[] = [];
+    for (let round = 0; round < 30; round++) {
+      await adapter.enqueue(Array.from({ length: pick(1, 3, 8) }, newJob));
+      if (round === 15) {
+        const rated = { ...newJob(), group: { key: 'a', limit: 3, rate: { jobs: 1, perMs: 60_000 } } };
+        await adapter.enqueue([rated, rated, { ...newJob(), id: 'parent', forChildren: true }, { ...newJob(), parent: 'parent' }]);
+      }
+      [, held] = await Promise.all([Promise.all(held.map((job) => pick(ack, ack, ack, ack, ack, nack)(job))), claim()]);
+    }
+    expect(groupedPlainJobs).toBeGreaterThan(5);
   });
 });

@@ -1,6 +1,6 @@
 import { scopedFunction, script } from '../lua/script.js';
 import { UNIQUE_KEYS } from '../lua/composition.lua.js';
-import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
+import { ADD_IDS, ID_CHUNKS } from '../lua/ids.lua.js';
 import { DELAY_IN_ORDER } from '../lua/index-writes.lua.js';
 import { FIELDS, LONG_VALUES, piecesOf } from '../lua/job.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
@@ -20,7 +20,7 @@ import { ENTRY_TIME, STREAMS } from '../lua/streams.lua.js';
 export const enqueue = script(
   'enqueue',
   'write',
-  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, IDS, CHANGE_IDS, DELAY_IN_ORDER, UNIQUE_KEYS, REQUESTS, REJECT_MIGRATED],
+  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, ID_CHUNKS, ADD_IDS, DELAY_IN_ORDER, UNIQUE_KEYS, REQUESTS, REJECT_MIGRATED],
   `
 local ids_are_sorted = next_arg() == '1'
 read_headers()
@@ -157,7 +157,7 @@ const OPEN_STREAM = scopedFunction('open_stream_of(options_text)', [NAMES, FIELD
 export const enqueuePlain = script(
   'enqueue-plain',
   'write',
-  [NAMESPACE, CLOCK, LONG_VALUES, ENTRY_TIME, IDS, CHANGE_IDS, OPEN_STREAM, REJECT_MIGRATED],
+  [NAMESPACE, CLOCK, LONG_VALUES, ENTRY_TIME, ID_CHUNKS, ADD_IDS, OPEN_STREAM, REJECT_MIGRATED],
   `
 local ARGV, call = ARGV, redis.call
 local run, streams = 1, {}

@@ -8,7 +8,7 @@ const CHUNK = 32;
  *
  * Invariant: an id is in the chunk with the greatest start that is not above the id. The first chunk starts at the empty string.
  */
-export const IDS = `
+export const ID_CHUNKS = `
 local CHUNK, CHUNKS = ${CHUNK}, NS .. 'ids'
 
 -- Compares bytes, because Lua's < depends on the server's locale. Generated ids share a long prefix, which is skipped 8 bytes at a time.
@@ -33,7 +33,9 @@ end
 local function start_above(id)
   return redis.call('ZRANGEBYLEX', CHUNKS, '(' .. id, '+', 'LIMIT', 0, 1)[1]
 end
+`;
 
+export const IDS = `${ID_CHUNKS}
 local function has_id(id)
   return redis.call('LPOS', chunk_key(start_below(id)), id) ~= false
 end
@@ -67,8 +69,8 @@ local function ids_after(cursor, count, before_id)
 end
 `;
 
-/** Adds ids that are not in the index yet, and removes ids that are. */
-export const CHANGE_IDS = `
+/** Adds ids that are not in the index yet. An enqueue needs no more, and each unused function would slow it down. */
+export const ADD_IDS = `
 local function belongs(id, start, following)
   return not is_below(id, start) and (not following or is_below(id, following))
 end
@@ -143,19 +145,22 @@ end
 local function add_ids(ids, ascending)
   if not ids[1] then return end
   if not ascending then table.sort(ids, is_below) end
-  local start = redis.call('ZREVRANGE', CHUNKS, 0, 0)[1]
+  local start = redis.call('ZREVRANGE', CHUNKS, '0', '0')[1]
   if not start then
     start = ''
     create_chunk(start)
   end
-  local highest, from = redis.call('LINDEX', chunk_key(start), -1) or start, 1
+  local highest, from = redis.call('LINDEX', chunk_key(start), '-1') or start, 1
   if not is_below(highest, ids[1]) then
     from = insert_ids(ids, highest)
-    start = redis.call('ZREVRANGE', CHUNKS, 0, 0)[1]
+    start = redis.call('ZREVRANGE', CHUNKS, '0', '0')[1]
   end
   if ids[from] then append(start, redis.call('LLEN', chunk_key(start)), ids, from) end
 end
+`;
 
+/** Also removes ids that are in the index. */
+export const CHANGE_IDS = `${ADD_IDS}
 local function remove_ids(ids)
   local start, following = nil, nil
   local function drop_if_empty()

@@ -13,7 +13,8 @@ export type JobReply = readonly [id: string, hash: PackedHash, external: Externa
 
 /**
  * A job as `serve_claims` returns it: its hash before the claim, and what the claim changed. The plain path returns one string, which is
- * the fastest to read. Its first line is `<epoch> <id> <the field new>`, its second line is the metadata, and the rest is the payload.
+ * the fastest to read. Its first line is `<epoch> <id> <the field new>`. The next two lines are `<limit> <group key>` and the
+ * metadata, which can be empty, and the rest is the payload.
  */
 export type ClaimedJob = string | readonly [hash: PackedHash, id: string, epoch: string, starts: string, external: ExternalFields];
 
@@ -44,8 +45,13 @@ function decodeFirstDelivery(job: string, startedAt: number, owner: string): Job
   record.starts = 1;
   record.owner = owner;
   record.startedAt = startedAt;
-  const metaEnd = job.indexOf('\n', headEnd + 1);
-  if (metaEnd > headEnd + 1) record.meta = JSON.parse(job.slice(headEnd + 1, metaEnd)) as JobMeta;
+  const groupEnd = job.indexOf('\n', headEnd + 1);
+  if (groupEnd > headEnd + 1) {
+    const limitEnd = job.indexOf(' ', headEnd);
+    record.group = { key: job.slice(limitEnd + 1, groupEnd), limit: Number(job.slice(headEnd + 1, limitEnd)) };
+  }
+  const metaEnd = job.indexOf('\n', groupEnd + 1);
+  if (metaEnd > groupEnd + 1) record.meta = JSON.parse(job.slice(groupEnd + 1, metaEnd)) as JobMeta;
   record.payload = job.slice(metaEnd + 1);
   return record;
 }
