@@ -26,6 +26,7 @@ export const STORAGES = {
       rival('Bee-Queue', 'redis', BASIC),
       rival('GroupMQ', 'redis', [...BASIC, 'groups']),
       rival('GroupMQ, batched', 'redis', ['heavy', 'groups']),
+      rival('GroupMQ, batches of 32', 'redis', ['heavy', 'groups']),
     ],
   },
   postgres: {

@@ -34,6 +34,7 @@ export const LEAN_LIBRARIES = {
 
   GroupMQ: (settings) => groupMq(settings, false),
   'GroupMQ, batched': (settings) => groupMq(settings, true),
+  'GroupMQ, batches of 32': (settings) => groupMq(settings, { size: 32, maxWaitMs: 1 }),
 
   async plainjob({ dataDir }) {
     const { better, defineQueue, defineWorker } = await import(pathToFileURL(loadRival.resolve('plainjob')).href);

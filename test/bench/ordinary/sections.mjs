@@ -22,7 +22,8 @@ BullMQ's rate over the first few thousand calls.
 Batched graphile-worker claims 128 \
 jobs ahead and completes them in batches. Bee-Queue has \`getEvents\`, \`sendEvents\` and \`storeJobs\` turned off, which saves work. \
 An idle worker of plainjob polls every ${PLAINJOB_POLL_MS} ms. Batched GroupMQ has \`autoBatch\`, and runs only with 32 callers, because a single \
-caller would wait 10 ms for each batch. GroupMQ is set to keep its finished jobs, as orchd, BullMQ, Bee-Queue and plainjob do.
+caller would wait 10 ms for each batch. With batches of 32, it waits at most 1 ms. \
+GroupMQ is set to keep its finished jobs, as orchd, BullMQ, Bee-Queue and plainjob do.
 - A rival's enqueue is as durable as orchd's. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
 write, so its rivals run on PostgreSQL, on SQLite with \`synchronous = FULL\`, or on Redis with \`appendfsync always\`.
 - Acks are not equally durable. On the WAL, a worker starts its next job before its last acks are synced, whereas BullMQ, Bee-Queue and plainjob wait for each sync. A \
