@@ -17,7 +17,8 @@ const LOADS = {
   groups: { width: 16, groups: 100 },
   'single-group': { width: 1, groups: 100 },
   removed: { width: 16, options: { removeOnDone: true } },
-  resendable: { width: 16, options: { fingerprint: 'abcdefgh' } },
+  metadata: { width: 16, options: { meta: { tenant: 'north' } } },
+  fingerprint: { width: 16, options: { fingerprint: 'abcdefgh' } },
 };
 const BACKLOG = 400;
 const HOUR_MS = 3_600_000;
