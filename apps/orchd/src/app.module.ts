@@ -12,7 +12,7 @@ import { BUILT_IN_PAYLOADS } from './handlers/payload-rules.js';
 /** Wires the service together: one storage, with the queue, workers, health checks and API on top of it. */
 @Module({})
 export class AppModule {
-  static forRoot(settings: Settings, hooks: Pick<StorageSettings, 'warn' | 'onReplay'>): DynamicModule {
+  static forRoot(settings: Settings, hooks: Pick<StorageSettings, 'adapter' | 'warn' | 'onReplay'>): DynamicModule {
     const { maxAttempts, maxRequeues, retryBaseMs, retryCapMs } = settings;
     return {
       module: AppModule,

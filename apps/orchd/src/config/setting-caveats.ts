@@ -1,6 +1,6 @@
 import type { StorageKind } from '@orchd/storage';
 import { resolve } from 'node:path';
-import type { Settings } from './settings.js';
+import { isModulePath, type Settings } from './settings.js';
 
 /**
  * Checks a setting that was given explicitly. Returns null if it works as expected, or else the rest of a warning that starts with its name.
@@ -16,7 +16,9 @@ const ignoredIf =
 
 export function needsStorage(kind: StorageKind): Caveat {
   return ({ storage }) =>
-    storage === kind ? null : `has no effect, because the storage is ${storage}; it applies to --storage ${kind} (ORCHD_STORAGE=${kind})`;
+    storage === kind
+      ? null
+      : `has no effect, because the storage is ${isModulePath(storage) ? 'a module' : storage}; it applies to --storage ${kind} (ORCHD_STORAGE=${kind})`;
 }
 
 /** The container image sets `/data` for every storage. Neither that nor the absolute path of the default deserves a warning. */
@@ -27,6 +29,8 @@ export const needsServer = ignoredIf(
   ({ storage, shareDataDir }) => storage === 'memory' || (storage === 'wal' && !shareDataDir),
   'this storage has no server to wait for',
 );
+
+export const needsBuiltInStorage = ignoredIf(({ storage }) => isModulePath(storage), 'the module of --storage configures its own adapter');
 
 export const needsWorkers = ignoredIf(({ role }) => role === 'api', 'a process with the role api has no workers; set it on the workers');
 

@@ -6,11 +6,13 @@ import {
   assertRedisPem,
   assertRedisUrl,
   assertRemoteUrl,
+  InvalidArgumentError,
   LIMITS,
   QUEUE_PATTERN,
+  STORAGE_KINDS,
 } from '@orchd/storage';
 import { BadSetting, duration, folder, integer, rephrased, type SettingParser, type StorageFlags } from '@orchd/storage/internal';
-import type { HttpHost, QueueSetting } from './settings.js';
+import { isModulePath, type HttpHost, type QueueSetting, type Settings } from './settings.js';
 
 export const folderOrNone: SettingParser<string | null> = (text, asWritten) => (text === '' ? null : folder(text, asWritten));
 
@@ -25,6 +27,15 @@ export const ADAPTER_CHECKS: { readonly [K in keyof StorageFlags]?: SettingParse
   postgresSchema: checkedBy(assertPostgresSchema),
   remoteUrl: checkedBy(assertRemoteUrl),
   remoteCa: pem('ORCHD_REMOTE_CA'),
+};
+
+export const storageOrModule: SettingParser<Settings['storage']> = (text) => {
+  const problem = `must be one of ${STORAGE_KINDS.join(', ')}, or the path of a .js, .mjs or .cjs module`;
+  // Any part of a URL can be a secret, so it must not be printed or reach the file system.
+  if (text.includes('://')) throw new InvalidArgumentError('--storage (ORCHD_STORAGE)', `${problem}; got a URL, which is not shown`);
+  const storage = isModulePath(text) ? text : STORAGE_KINDS.find((kind) => kind === text.toLowerCase());
+  if (storage === undefined) throw new BadSetting(problem);
+  return storage;
 };
 
 function matching(pattern: RegExp): SettingParser<string> {

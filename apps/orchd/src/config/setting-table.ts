@@ -16,6 +16,7 @@ import {
   appliesOnEnqueue,
   durationNeedsUnit,
   needsAnyWorkers,
+  needsBuiltInStorage,
   needsDataDir,
   needsHealthCheck,
   needsHigherCap,
@@ -37,6 +38,7 @@ import {
   queueList,
   redactPaths,
   remoteTypes,
+  storageOrModule,
   tokens,
 } from './setting-parsers.js';
 import { ROLES, type Settings } from './settings.js';
@@ -194,10 +196,15 @@ function storageSettings(): Table<StorageFlags> {
   const { dataDir, lockWaitMs, outageWaitMs, remoteUrl } = STORAGE_SETTINGS;
   const table = {
     ...STORAGE_SETTINGS,
+    storage: {
+      ...STORAGE_SETTINGS.storage,
+      parse: storageOrModule,
+      help: 'wal, redis, postgres, remote, memory, or the path of a module that exports an adapter',
+    },
     dataDir: { ...dataDir, caveats: [needsDataDir] },
     lockWaitMs: { ...lockWaitMs, caveats: [needsStorage('wal'), durationNeedsUnit(/^([1-9]\d{0,2})$/)] },
     remoteUrl: { ...remoteUrl, secret: true as const },
-    outageWaitMs: { ...outageWaitMs, caveats: [needsServer] },
+    outageWaitMs: { ...outageWaitMs, caveats: [needsServer, needsBuiltInStorage] },
   };
   const entries = Object.entries<StorageSetting<unknown>>(table).map(([name, { storage, parse, ...setting }]) => [
     name,

@@ -5,6 +5,13 @@ import type { StorageFlags } from '@orchd/storage/internal';
 
 export const ROLES = ['api', 'worker', 'all'] as const;
 
+type ModulePath = `${string}.${'js' | 'mjs' | 'cjs'}`;
+
+/** Whether a value of `--storage` is the path of a module that exports an adapter. */
+export function isModulePath(storage: string): storage is ModulePath {
+  return /\.[mc]?js$/.test(storage);
+}
+
 /** A queue that this process serves. If `workers` is null, the `workers` setting applies. */
 export interface QueueSetting {
   readonly name: string;
@@ -19,7 +26,8 @@ export interface HttpHost {
 }
 
 /** The validated settings of the service. `SETTING_TABLE` describes each of them. */
-export interface Settings extends Omit<StorageFlags, 'encryptionKeys'> {
+export interface Settings extends Omit<StorageFlags, 'storage' | 'encryptionKeys'> {
+  readonly storage: StorageFlags['storage'] | ModulePath;
   readonly encryptionKeys: readonly string[] | undefined;
   readonly port: number;
   readonly host: string;

@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as setTimeoutAsync } from 'node:timers/promises';
 import { AppModule } from '../app.module.js';
 import { CommandError } from '../cli/command-error.js';
-import type { Settings } from '../config/settings.js';
+import { isModulePath, type Settings } from '../config/settings.js';
 import { VERSION } from '../config/version.js';
 import { createHttpAdapter, serveStorageStream } from '../http/http-server.js';
 import { replayLog, type Logger } from '../logging/logger.js';
@@ -18,6 +18,7 @@ import { NestLogger } from '../logging/nest-logger.js';
 import { prepareDataDir } from './data-dir.js';
 import { EXIT, exitCodeOf, type ExitCode } from './exit-codes.js';
 import { ServicePhase } from './service-phase.js';
+import { loadAdapter } from './storage-module.js';
 import { UntilEmpty } from './until-empty.js';
 
 /** The process exits this long after the grace period, even if something is still open. */
@@ -137,13 +138,18 @@ export class Service {
   }
 
   async #create(): Promise<NestFastifyApplication> {
+    const { storage } = this.settings;
+    const custom = isModulePath(storage) ? await loadAdapter(storage) : undefined;
+    // A storage that loses its jobs on exit must not accept any during a shutdown.
+    const httpSettings = { ...this.settings, storage: custom?.capabilities.persistent === false ? 'memory' : storage };
     const module = AppModule.forRoot(this.settings, {
+      adapter: custom,
       warn: (message, details) => this.log.warn(details, message),
       onReplay: replayLog(this.log, systemClock),
     });
     const options = { logger: new NestLogger(this.log), bodyParser: false, abortOnError: false };
     try {
-      const adapter = createHttpAdapter(this.#phase, (message) => this.log.warn(message), this.settings);
+      const adapter = createHttpAdapter(this.#phase, (message) => this.log.warn(message), httpSettings);
       return await NestFactory.create<NestFastifyApplication>(module, adapter, options);
     } catch (error) {
       throw storageFailure(error);

@@ -7,6 +7,7 @@ import { sumBacklogs, sumQueueStates, type Backlog, type QueueStates, type Recen
 import { hasCode, OrchdError } from './errors.js';
 import { jobIsRunning, type JobUpdate } from './job-management.js';
 import { JOB_STATES, LIMITS, type JobError, type JobRecord, type JobState, type Lease } from './job-record.js';
+import { processWide } from './process-wide.js';
 import { clearInterval, setInterval } from './real-time.js';
 import { BroadcastListeners, DEATH_NOTICES, deathNotice, RecordTable } from './shared-records.js';
 import type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
@@ -27,7 +28,7 @@ import type { ScheduleChange, ScheduleQuery, ScheduleRecord, SignalWait, Transac
 import type { StorageExport } from './job-transfer.js';
 
 /** Work that accompanies an adapter. It starts when the adapter has opened, and returns a function that `close` calls to stop it. */
-export const whileOpen = new WeakMap<StorageBackend, () => () => Promise<void>>();
+export const whileOpen = processWide('whileOpen', new WeakMap<StorageBackend, () => () => Promise<void>>());
 
 /**
  * The half of {@link StorageAdapter} that concerns the author of an adapter: the `do...` methods to implement, and the lifecycle around them.

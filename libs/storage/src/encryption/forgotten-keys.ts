@@ -1,4 +1,5 @@
 import type { StorageAdapter } from '../contract/index.js';
+import { processWide } from '../contract/process-wide.js';
 import { clearTimeout, setTimeout } from '../contract/real-time.js';
 import { whileOpen } from '../contract/storage-backend.js';
 import type { StorageSettings } from '../settings/storage.settings.js';
@@ -11,7 +12,7 @@ const WARNING =
   'this process stores plain text in a storage that has been encrypted. Set encryptionKeys or ORCHD_ENCRYPTION_KEYS to your keys, or to none if this is intended';
 
 /** Adapters that have a key setting or have been checked. The factory sees one twice if its result is passed on as `adapter`. */
-const exempt = new WeakSet<StorageAdapter>();
+const exempt = processWide('checkedForKeys', new WeakSet<StorageAdapter>());
 
 /** Without a key setting, warns shortly after the storage has opened if a process has ever encrypted it. */
 export function watchForForgottenKeys(storage: StorageAdapter, hasSetting: boolean, warn: StorageSettings['warn']): void {
