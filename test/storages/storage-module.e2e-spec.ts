@@ -72,7 +72,7 @@ it('encrypts the adapter, and warns if the keys are forgotten', async () => {
   expect(JSON.stringify(await new JobClient(first).get(id))).toContain('work_ms');
   await first.stop();
   const second = await launch(module).ready();
-  expect(JSON.stringify(await new JobClient(second).get(id))).not.toContain('work_ms');
+  await expect(new JobClient(second).get(id)).rejects.toThrow('cannot be decrypted');
   await eventually('the warning', () => second.stdout.includes('stores plain text'));
 });
 
