@@ -16,7 +16,7 @@ const QUICK_PACKAGES = {
   // Debian keeps PostgreSQL's server programs out of the PATH.
   postgresql: () => isCommand('initdb') || existsSync('/usr/lib/postgresql'),
 };
-const ALL_PACKAGES = {
+const CI_PACKAGES = {
   ...QUICK_PACKAGES,
   pgbouncer: () => isCommand('pgbouncer'),
   'btrfs-progs': () => isCommand('mkfs.btrfs'),
@@ -26,10 +26,15 @@ const ALL_PACKAGES = {
   nginx: () => isCommand('nginx'),
   rsync: () => isCommand('rsync'),
 };
+const ALL_PACKAGES = {
+  ...CI_PACKAGES,
+  'mariadb-server-core': () => isCommand('mariadbd') || existsSync('/usr/sbin/mariadbd'),
+};
+const PACKAGES_BY_SUITE = { quick: QUICK_PACKAGES, ci: CI_PACKAGES, all: ALL_PACKAGES };
 
-/** Resolves when the programs are installed or cannot be installed. `all` includes those that only the long suite needs. */
-export async function providePrograms({ all }) {
-  const packages = all ? ALL_PACKAGES : QUICK_PACKAGES;
+/** Resolves when the programs that the suite needs are installed or cannot be installed. */
+export async function providePrograms(suite) {
+  const packages = PACKAGES_BY_SUITE[suite];
   const missing = Object.keys(packages).filter((name) => !packages[name]());
   if (missing.length === 0 || process.getuid?.() !== 0 || !existsSync(APT)) return;
   console.log(`Installing with apt-get: ${missing.join(', ')}`);

@@ -11,7 +11,7 @@ const { all, ci, check } = parseArgs({ options: { all: flag, ci: flag, check: fl
 const suite = all ? 'all' : ci ? 'ci' : 'quick';
 if (all) process.env.ORCHD_TEST_TIER = 'full';
 
-const provided = providePrograms({ all: suite !== 'quick' });
+const provided = providePrograms(suite);
 await ensure();
 const checks = check ? await step('check', 'npm', ['run', '--silent', 'check', '--', '--static']) : null;
 // Even after a failed check, apt-get must finish before this process exits.
