@@ -22,6 +22,7 @@ import { orderMutations, typesMutations } from './mutations/order-mutations.fixt
 import { restartMutations } from './mutations/restart-mutations.fixture.js';
 import { broken, countsEpochs, keeps, settles, shows, type Fault, type Mutation } from './mutations/fault.fixture.js';
 import { settleMutations } from './mutations/settle-mutations.fixture.js';
+import { sqlMutations } from './mutations/sql-mutations.fixture.js';
 import { waitingMutations } from './mutations/waiting-mutations.fixture.js';
 import type { StorageFixture } from './storage-fixture.js';
 
@@ -35,6 +36,7 @@ const MUTATIONS: readonly Mutation[] = [
   ...operatorMutations,
   ...readingMutations,
   ...movingMutations,
+  ...sqlMutations,
 ];
 const seenByWalk = (mutations: readonly Mutation[]) => mutations.filter((mutation) => mutation.walk !== false);
 

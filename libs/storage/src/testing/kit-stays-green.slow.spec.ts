@@ -78,10 +78,10 @@ describe('The conformance kit passes for a correct storage', () => {
     async (_, chapter) => {
       const slow = (clock: ManualClock): Fault =>
         answers((answer) => {
-          clock.advance(60);
+          clock.advance(210);
           return answer;
         });
-      await run(chapter, () => inMemory(slow, { timeScale: 20 }, { shared: true }));
+      await run(chapter, () => inMemory(slow, { timeScale: 70 }, { shared: true }));
     },
   );
 

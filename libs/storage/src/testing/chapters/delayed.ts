@@ -78,10 +78,10 @@ export const delayed: KitChapter = {
       async run(bench) {
         const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const ids = ['b', '9', '10', 'a', '11', 'B', '1'];
-        const runAt = createdAt + 500;
+        const runAt = createdAt + bench.ms(500);
         await bench.addAll(4, (i) => ({ id: ids[i]!, runAt }));
         await bench.addAll(3, (i) => ({ id: ids[4 + i]!, runAt }));
-        await bench.advance(510);
+        await bench.advance(bench.ms(510));
         assert.deepEqual(await claimedIds(bench), ids);
       },
     },

@@ -15,6 +15,7 @@ import { deleteJob, updateJob } from './edits.js';
 import { expectedStates } from './expected-states.js';
 import { enqueue } from './enqueue.js';
 import { events } from './events.js';
+import { exactNames } from './exact-names.js';
 import { exporting } from './exporting.js';
 import { extend } from './extend.js';
 import { filters } from './filters.js';
@@ -47,6 +48,7 @@ import { restart } from './restart.js';
 import { retention } from './retention.js';
 import { schedules } from './schedules.js';
 import { settle } from './settle.js';
+import { settleRaces } from './settle-races.js';
 import { signals, signalWaits } from './signals.js';
 import { steps } from './steps.js';
 import { storedLeases } from './stored-leases.js';
@@ -92,6 +94,8 @@ export const chapters: readonly KitChapter[] = [
   restart,
   moving,
   twoClients,
+  settleRaces,
+  exactNames,
   walk,
   steps,
   groups,
