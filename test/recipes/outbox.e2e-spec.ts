@@ -36,7 +36,7 @@ describeWith([MARIADB], 'the outbox recipe on MariaDB', () => {
 
   beforeAll(async () => {
     connection = await startMariaDb(processes);
-    const console = { error: (...args: unknown[]) => void errors.push(args.at(-1)) };
+    const console = { error: (...args: unknown[]) => errors.push(args.at(-1)) };
     recipe = await guide.block(0, { orchd, 'node:crypto': crypto, 'node:timers/promises': timers }, { console });
   });
   beforeEach(async () => {

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createQueue } from 'orchd';
-import { eventually, JobClient, ServiceFixture, type JobView } from '../harness/index.js';
+import { eventually, freePort, JobClient, ServiceFixture, type JobView } from '../harness/index.js';
 import { InstalledApp } from '../harness/installed-app.js';
 
 jest.setTimeout(300_000);
@@ -89,4 +89,19 @@ it.each([
   expect(service.stderr).toContain('ORCHD_STORAGE');
   expect(service.stderr).toContain(cause);
   expect(service.stdout + service.stderr).not.toContain('planted');
+});
+
+it.each([
+  ['doOpen', 74],
+  ['subscribe', 1],
+])("exits if %s throws a driver's error, although a timer is running", async (method, code) => {
+  const source = `setInterval(() => {}, 1000); module.exports = ${MEMORY}; module.exports.${method} = () => { throw new Error('db is down'); };`;
+  const service = launch(write(`${method}.cjs`, source));
+  expect(await service.exited).toMatchObject({ code });
+  expect(service.stderr).toContain('db is down');
+});
+
+it('lets orchd postgres migrate ignore the module', async () => {
+  const env = { ORCHD_STORAGE: './storage.mjs', ORCHD_POSTGRES_URL: `postgres://orchd@127.0.0.1:${await freePort()}/orchd` };
+  await expect(app.run([join(app.orchd, 'dist/service/main.js'), 'postgres', 'migrate'], env)).rejects.toThrow('ECONNREFUSED');
 });

@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { CommandError } from './cli/command-error.js';
 import { addServiceFlags, readSettings, type CommandLine } from './config/read-settings.js';
 import { VERSION } from './config/version.js';
@@ -55,7 +56,11 @@ async function serve({ settings, warnings }: Extract<CommandLine, { kind: 'run' 
     }
     return code;
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof CommandError)) {
+      // Rethrowing would only set the exit code, and a connection of a custom adapter would keep the process alive.
+      process.stderr.write(`${inspect(error)}\n`);
+      return EXIT.bug;
+    }
     process.stderr.write(`orchd: ${error.message}\n`);
     return error.exitCode;
   } finally {

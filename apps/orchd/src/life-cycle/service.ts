@@ -210,6 +210,8 @@ export class Service {
       await storage.open();
       return true;
     } catch (error) {
+      if (isModulePath(this.settings.storage) && !(error instanceof OrchdError))
+        throw new CommandError(EXIT.storageFailed, `the storage cannot be opened: ${String(error)}`, { cause: error });
       if (!hasCode(error, 'storage_full')) throw storageFailure(error);
       this.log.warn({ err: error }, 'the disk is full: waiting for space');
       return false;

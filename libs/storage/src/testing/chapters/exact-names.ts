@@ -22,7 +22,7 @@ function distinguishes(what: string, names: readonly string[], write: Write, rea
       for (const [i, name] of names.entries()) await write(bench, name, String(i));
       for (const [i, name] of names.entries()) {
         const values = (await read(bench, name)).map((found) => found && ('payload' in found ? found.payload : found.text));
-        assert.deepEqual(values, [String(i)], `${JSON.stringify(name)} finds its own value and no other`);
+        assert.deepEqual(values, [String(i)], `${JSON.stringify(name)} finds its own value`);
       }
     },
   };

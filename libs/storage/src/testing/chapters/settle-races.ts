@@ -21,7 +21,9 @@ function race(verb: string, state: JobState, rival: (adapter: StorageAdapter, le
     async run(bench) {
       const other = bench.capabilities.shared ? await bench.second() : bench.adapter;
       await bench.addAll(ROUNDS);
-      for (const [round, lease] of (await bench.claim({ limit: ROUNDS })).entries()) {
+      const leases = await bench.claim({ limit: ROUNDS });
+      assert.ok(leases.length > 0, 'the claim delivers jobs');
+      for (const [round, lease] of leases.entries()) {
         const earlyRival = round % 2 === 0 ? rival(other, lease) : undefined;
         const [ackWon, rivalWon] = await Promise.all([bench.adapter.ack(lease), earlyRival ?? rival(other, lease)].map(succeeds));
         assert.ok(ackWon !== rivalWon, `either the ack or the ${verb} succeeds, but ${ackWon ? 'both' : 'neither'} did`);
