@@ -7,6 +7,7 @@ import * as timers from 'node:timers/promises';
 import * as orchd from 'orchd';
 import { DataSource, type EntityManager } from 'typeorm';
 import { z } from 'zod';
+import { silentLog as log } from '../../libs/queue/src/logging/log.js';
 import { Guide } from '../harness/guide.js';
 import { describeWith, eventually, freePort, ServiceFixture } from '../harness/index.js';
 import { MARIADB, startMariaDb } from '../harness/mariadb.js';
@@ -22,7 +23,6 @@ interface Recipe {
 }
 
 const guide = new Guide('guides/outbox.md');
-const log = { debug() {}, warn() {}, error() {} };
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 const ship = (payload: unknown) => ({ type: 'order.ship', payload });
 

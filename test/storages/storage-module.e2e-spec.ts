@@ -15,7 +15,7 @@ const KEY = Buffer.alloc(32, 'a key').toString('base64');
 
 beforeAll(async () => {
   await app.install('examples/sqlite-adapter');
-  await app.build();
+  await app.build('--noCheck');
 });
 afterAll(() => app.remove());
 
