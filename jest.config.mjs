@@ -1,5 +1,5 @@
 // Jest runs in ES module mode (`npm run jest`). Unit tests import the sources, and end-to-end tests run the built service.
-// scripts/test-suites.mjs divides the files between `npm test`, `.ci/run` and `npm run test:all`.
+// scripts/jest/test-suites.mjs divides the files between `npm test`, `.ci/run` and `npm run test:all`.
 import { deriveSeed } from './scripts/jest/commit-seed.mjs';
 import { findMemoryDirectory } from './scripts/jest/memory-directory.mjs';
 

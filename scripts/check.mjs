@@ -1,7 +1,7 @@
 // npm run check runs what must pass before a commit, two steps at a time and the longest first.
 // `--static` skips the build and the unit tests, which CI runs separately.
 import { ensure } from './ensure.mjs';
-import { jest } from './run-jest.mjs';
+import { jest } from './jest/run-jest.mjs';
 import { report, step } from './run.mjs';
 
 const CONCURRENCY = 2;

@@ -48,7 +48,7 @@ async function runLoad() {
   const dataDir = mkdtempSync(join(tmpdir(), 'orchd-demo-'));
   const url = `http://127.0.0.1:${await freePort()}`;
   const orchdArgs = ['--port', new URL(url).port, '--storage', 'wal', '--data-dir', dataDir];
-  const orchd = fork(join(root, 'scripts/demo-service.cjs'), orchdArgs, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+  const orchd = fork(join(root, 'scripts/demo/service.cjs'), orchdArgs, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
   const exited = once(orchd, 'exit').then(([code, signal]) => code ?? signal);
   const stop = () => {
     if (orchd.connected) orchd.disconnect();
@@ -87,5 +87,5 @@ if (unknown !== undefined) {
 }
 await ensure({ buildOnly: true });
 // The shop imports orchd, which exists only after the build.
-if (args.includes('--stay')) await import('./demo-stay.mjs');
+if (args.includes('--stay')) await import('./demo/stay.mjs');
 else await runLoad();

@@ -2,8 +2,8 @@
 // `--check` runs the static checks first, and runs no tests if one of them fails.
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
-import { providePrograms } from './provide-programs.mjs';
-import { jest, printSlowestFiles, printTotals } from './run-jest.mjs';
+import { providePrograms } from './jest/provide-programs.mjs';
+import { jest, printSlowestFiles, printTotals } from './jest/run-jest.mjs';
 import { report, step } from './run.mjs';
 
 const flag = { type: 'boolean' };

@@ -1,6 +1,6 @@
 // In a fresh clone Jest has no timings, and starts with the largest files. Some of the slowest files are tiny, and would run alone at the end.
 import Sequencer from '@jest/test-sequencer';
-import { SLOW } from '../test-suites.mjs';
+import { SLOW } from './test-suites.mjs';
 
 /** Files start in the order of the first pattern that they match. An adapter's spec runs the conformance kit. */
 const SLOWEST_FIRST = [/test\/install\//, /[.]adapter([.]slow)?[.]spec[.]ts$/, SLOW, /./];

@@ -5,7 +5,7 @@ import { caseTitle } from '../../libs/storage/src/testing/kit-case.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const SCRIPT = `
-  import { skipReasons } from './scripts/skip-reasons.mjs';
+  import { skipReasons } from './scripts/jest/skip-reasons.mjs';
   console.log(skipReasons(JSON.parse(process.argv[1])).join('\\n'));`;
 
 it('counts each skipped test once, and prefers a missing program to the conditions of a kit case', () => {

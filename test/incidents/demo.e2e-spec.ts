@@ -1,4 +1,4 @@
-// These tests start demo-stay.mjs directly, because demo.mjs could rebuild the package while other tests use it.
+// These tests start demo/stay.mjs directly, because demo.mjs could rebuild the package while other tests use it.
 import { afterEach, expect, it, jest } from '@jest/globals';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { command, describeWith, eventually, ServiceFixture } from '../harness/in
 jest.setTimeout(300_000);
 
 const SCRIPTS = join(import.meta.dirname, '../../scripts');
-const STAY = join(SCRIPTS, 'demo-stay.mjs');
+const STAY = join(SCRIPTS, 'demo/stay.mjs');
 const MINUTE_MS = 60_000;
 
 const orchd = new ServiceFixture();
@@ -87,7 +87,7 @@ describeWith([command('python3')], 'the demo in a terminal', () => {
 });
 
 it("keeps the shop's backlog bounded while the carrier is down, and lets no order die", async () => {
-  const { openShop } = (await import(join(SCRIPTS, 'demo-shop.mjs'))) as {
+  const { openShop } = (await import(join(SCRIPTS, 'demo/shop.mjs'))) as {
     openShop: (create: typeof createTestQueue) => Promise<{ queue: TestQueue; largeOrderId: string }>;
   };
   const { queue, largeOrderId } = await openShop(createTestQueue);

@@ -1,6 +1,6 @@
 // Explains why tests were skipped. Jest records no reason, so it is read from their titles.
 import { relative } from 'node:path';
-import { root } from './run.mjs';
+import { root } from '../run.mjs';
 
 /** `describeWith` and the fixtures of the servers add this to the title of a suite that they skip. */
 const REQUIREMENT = / \(needs (.+)\)$/;

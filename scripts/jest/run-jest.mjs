@@ -1,7 +1,7 @@
 // Runs Jest as a step, and reads the results that it writes to reports/<name>.json.
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { root, step } from './run.mjs';
+import { root, step } from '../run.mjs';
 import { skipReasons } from './skip-reasons.mjs';
 import { SUITES } from './test-suites.mjs';
 

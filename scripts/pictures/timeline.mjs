@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';
-import { root } from './run.mjs';
+import { root } from '../run.mjs';
 
 const env = { PORT: '38470', MODEL_PORT: '38471', DATA_DIR: mkdtempSync(join(tmpdir(), 'orchd-picture-')) };
 const cwd = join(root, 'examples/documents/dist');

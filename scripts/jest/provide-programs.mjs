@@ -2,7 +2,7 @@
 // On other machines those tests are skipped, and their titles list what is missing.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { report, step } from './run.mjs';
+import { report, step } from '../run.mjs';
 
 const APT = '/usr/bin/apt-get';
 /** Limits how long a machine without a network waits for each apt command. */

@@ -4,4 +4,4 @@ process.once('disconnect', () => {
   if (!isHandled) process.exit(1);
 });
 process.channel.unref();
-require('../apps/orchd/dist/main.js');
+require('../../apps/orchd/dist/main.js');

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createQueue } from 'orchd';
 import { createHandler } from 'orchd/http';
-import { openShop } from './demo-shop.mjs';
+import { openShop } from './shop.mjs';
 
 const CTRL_C = '\x03';
 const { stdin } = process;
@@ -47,7 +47,7 @@ A small shop is taking orders, but its carrier is down. Open the dashboard:
 3. Approve a large order. Open it, click "Send signal…" and confirm:
    ${dashboard}#/jobs?job=${largeOrderId}
 
-The shop's code is in scripts/demo-shop.mjs. Ctrl+C stops it and deletes its data.
+The shop's code is in scripts/demo/shop.mjs. Ctrl+C stops it and deletes its data.
 `);
 
 stdin.once('data', (keys) => {

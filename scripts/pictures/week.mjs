@@ -7,7 +7,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { createQueue } from 'orchd';
 import { ManualClock } from 'orchd/testing';
 import { withDashboard } from './with-dashboard.mjs';
-import { root } from './run.mjs';
+import { root } from '../run.mjs';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

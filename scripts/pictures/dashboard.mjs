@@ -1,7 +1,7 @@
 // Retakes docs/dashboard.png. A shop runs for an hour on a manual clock, and its carrier is down for the last nine minutes.
 import { join } from 'node:path';
 import { createTestQueue } from 'orchd/testing';
-import { root } from './run.mjs';
+import { root } from '../run.mjs';
 import { withDashboard } from './with-dashboard.mjs';
 
 const MINUTE_MS = 60_000;
