@@ -8,11 +8,9 @@ import {
   type StorageAdapter,
 } from '@orchd/storage/core';
 import { BEFORE_NEXT_POLL, isEncrypted, undecryptable } from '@orchd/storage/internal';
-import { storageRetryMs } from '../../backoff/storage-retry.js';
 import { warnIfFailure } from '../../context/returned-failure.js';
 import type { DeliveryEndReason } from '../../handler/job-context.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
-import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { hasEncryptedMessage, withPlaceholders } from '../../job/unreadable.js';
 import { jobLabel, jobLog } from '../../logging/log.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from '../claim/claim-pacer.js';
@@ -25,9 +23,10 @@ import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, work
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
 import type { ChildStore } from '../durable/child-store.js';
 import { DurableCallHandler } from '../durable/durable-calls.js';
-import { findExpired } from '../expiry.js';
+import { findExpired, type Expiry } from '../expiry.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
+import { runAtMostOnce } from './at-most-once.js';
 import type { Runners } from './runners.js';
 import type { Settler, Wait } from '../settle/settler.js';
 import type { PoolCounters } from '../pool-snapshot.js';
@@ -44,15 +43,33 @@ interface Lane {
   readonly prefetched: PrefetchBuffer | null;
 }
 
+/** What the jobs in one answer of the storage have in common. */
+interface Claim {
+  readonly lane: Lane;
+  readonly sentAtMs: number;
+  readonly claimedAtMs: number;
+  /** Whether the claim was sent with a rate limit. */
+  readonly hasRate: boolean;
+  /** Whether a hold on the queue has overtaken the claim, so that none of its jobs may start. */
+  readonly isHeld: boolean;
+  readonly expiries: ReadonlyMap<JobRecord, Expiry> | null;
+  /** The cancellations of the jobs that have expired. */
+  readonly expiring: Promise<void>[];
+  /** The jobs that would exceed their group's rate if they started now. */
+  readonly early: [job: JobRecord, forMs: number][];
+}
+
 /**
  * The path of every job through this process:
  *
- *     #claim --> #run --> settler.settle
- *        ^         |
- *        +- pacer -+     A free worker wakes the pacer of its queue, which decides when to claim and how many jobs.
+ *     #claim --> #dispatch --> #run --> settler.settle
+ *        ^                       |
+ *        +-------- pacer --------+
+ *
+ * A free worker wakes the pacer of its queue, which decides when to claim and how many jobs.
  *
  * A delivery, which is one run of a job, normally finishes when its handler returns or throws. `abandon` and `suspend` finish it without
- * waiting for the handler. A claimed job that cannot run here is released by `#assign` instead.
+ * waiting for the handler. A claimed job that cannot run here is released by a stage of `#dispatch` instead.
  */
 export class WorkerLoop implements Capacity, DeliveryHost {
   readonly calls: DeliveryHost['calls'];
@@ -107,36 +124,74 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const finding = findExpired(this.storage, jobs, this.#expireAfterMsOf);
     const expiries = finding && (await finding);
     const isHeld = holds.overtook(queue, version);
-    const expiring: Promise<void>[] = [];
-    const { groups, turns } = this.#lanes.get(queue)!;
-    const early: [job: JobRecord, forMs: number][] = [];
-    for (const job of jobs) {
-      turns.claimed(job);
-      const expiry = expiries?.get(job);
-      if (expiry === 'expired') expiring.push(this.settler.expire(job, rate !== undefined));
-      else if (expiry === 'unknown') this.settler.release(job);
-      else if (isEncrypted(job.payload)) this.settler.releaseUnreadable(job, undecryptable('its payload', job.payload));
-      if (expiry !== undefined || isEncrypted(job.payload) || this.#suspects.postpone(job)) continue;
-      const earlyMs = isHeld ? 0 : groups.start(job, claimedAtMs);
-      if (earlyMs > 0) early.push([job, earlyMs]);
-      if (earlyMs > 0 || (!isHeld && this.#prefetch(job, claimedAtMs))) continue;
-      const delivery = this.#assign(job, claimedAtMs + leaseMs, isHeld);
-      if (!delivery) continue;
-      delivery.confirmedAtMs = sentAtMs;
-      void this.#run(delivery);
-    }
-    // Each job goes to the front of its group, so the last one is released first.
-    for (const [job, forMs] of early.reverse()) this.settler.holdGroup(job, forMs);
+    const lane = this.#lanes.get(queue)!;
+    const claim: Claim = { lane, sentAtMs, claimedAtMs, hasRate: rate !== undefined, isHeld, expiries, expiring: [], early: [] };
+    // Each job must pass through all stages before the next one, because starting a crash suspect is what postpones the other suspects.
+    for (const job of jobs) this.#dispatch(job, claim);
+    this.#holdEarlyGroups(claim);
     // Without a backlog the storage spaces the starts by itself, and only the storage knows if another process has resumed a group.
     const isDrained = jobs.length < ((rate ?? maxActive) === undefined ? limit : 1);
-    if (isDrained && early.length === 0) groups.reset();
+    if (isDrained && claim.early.length === 0) lane.groups.reset();
     // Expired jobs occupy no worker, so without this wait a backlog of them would be claimed faster than it is cancelled.
-    if (expiring.length > 0) await Promise.all(expiring);
+    if (claim.expiring.length > 0) await Promise.all(claim.expiring);
     pacer.answered(plan, jobs.length);
     this.onChange();
   }
 
   readonly #expireAfterMsOf = (type: string): number | undefined => this.registry.get(type)?.options.expireAfterMs;
+
+  /** Starts a claimed job, unless one of the stages takes it. A stage returns true if it has taken the job. */
+  #dispatch(job: JobRecord, claim: Claim): void {
+    claim.lane.turns.claimed(job);
+    if (this.#settleIfExpired(job, claim)) return;
+    if (this.#releaseIfUnreadable(job)) return;
+    if (this.#suspects.postpone(job)) return;
+    if (this.#deferIfEarly(job, claim)) return;
+    if (this.#prefetch(job, claim)) return;
+    const delivery = this.#assign(job, claim.claimedAtMs + this.settings.leaseMs, claim.isHeld);
+    if (!delivery) return;
+    delivery.confirmedAtMs = claim.sentAtMs;
+    void this.#run(delivery);
+  }
+
+  #settleIfExpired(job: JobRecord, { expiries, expiring, hasRate }: Claim): boolean {
+    const expiry = expiries?.get(job);
+    if (expiry === undefined) return false;
+    if (expiry === 'expired') expiring.push(this.settler.expire(job, hasRate));
+    else this.settler.release(job);
+    return true;
+  }
+
+  #releaseIfUnreadable(job: JobRecord): boolean {
+    if (!isEncrypted(job.payload)) return false;
+    this.settler.releaseUnreadable(job, undecryptable('its payload', job.payload));
+    return true;
+  }
+
+  #deferIfEarly(job: JobRecord, { lane, isHeld, claimedAtMs, early }: Claim): boolean {
+    const earlyMs = isHeld ? 0 : lane.groups.start(job, claimedAtMs);
+    if (earlyMs <= 0) return false;
+    early.push([job, earlyMs]);
+    return true;
+  }
+
+  /** Returns true if the job has no free worker and now waits for one. */
+  #prefetch(job: JobRecord, { isHeld, claimedAtMs }: Claim): boolean {
+    const lane = this.#lanes.get(job.queue);
+    if (isHeld || !lane?.prefetched) return false;
+    if (this.registry.get(job.type)?.options.atMostOnce) {
+      lane.prefetched.sawAtMostOnce();
+      return false;
+    }
+    if (lane.busy < lane.workers || !this.#mayPrefetch(job.queue)) return false;
+    lane.prefetched.add(job, claimedAtMs);
+    return true;
+  }
+
+  /** Each job goes to the front of its group, so the last one is released first. */
+  #holdEarlyGroups({ early }: Claim): void {
+    for (const [job, forMs] of early.reverse()) this.settler.holdGroup(job, forMs);
+  }
 
   /** Runs the handler and stores its outcome. The handler starts synchronously unless it has to wait for a thread or process. */
   async #run(delivery: Delivery): Promise<void> {
@@ -160,19 +215,6 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.#free(delivery);
     this.settler.settle(delivery, outcome);
     this.#startPrefetched(delivery);
-  }
-
-  /** Returns true if the job has no free worker and now waits for one. */
-  #prefetch(job: JobRecord, claimedAtMs: number): boolean {
-    const lane = this.#lanes.get(job.queue);
-    if (!lane?.prefetched) return false;
-    if (this.registry.get(job.type)?.options.atMostOnce) {
-      lane.prefetched.sawAtMostOnce();
-      return false;
-    }
-    if (lane.busy < lane.workers || !this.#mayPrefetch(job.queue)) return false;
-    lane.prefetched.add(job, claimedAtMs);
-    return true;
   }
 
   /** A limit counts a job when it is claimed, so waiting jobs would start in bursts or keep other processes from working. */
@@ -462,25 +504,6 @@ function contextCalls(
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
     complete: (delivery, completion) => settler.complete(delivery, completion),
   };
-}
-
-/**
- * Runs the handler of an `atMostOnce` job, unless an earlier delivery may have started it. Releases do not count: the pool releases such
- * a job only before its handler starts, or because the handler asked to continue later. A retry by an operator resets the counters.
- */
-async function runAtMostOnce(delivery: Delivery, storage: StorageAdapter, run: () => unknown): Promise<unknown> {
-  const { job } = delivery;
-  if (job.attempts + job.requeues > 0) throw DiscardJob.fault(notRepeated(job));
-  // The WAL delivers a claim before syncing it, so a power failure could erase the evidence of this start. A read waits for the sync (R14).
-  const stored = await storage.get(job.id).catch(() => null);
-  if (!delivery.isActive) return TERMINATED;
-  if (stored?.epoch !== job.epoch || delivery.cancelRequested) throw new SnoozeJob(storageRetryMs(job.releases + 1, () => 0));
-  return run();
-}
-
-function notRepeated({ error }: JobRecord): string {
-  const reason = error === null ? '' : ` (${error.code}: ${error.message})`;
-  return `it has been started before${reason}, and its handler has the option atMostOnce`;
 }
 
 /**
