@@ -6,6 +6,7 @@ import { lastValue } from '../handler/observable.js';
 import type { StepOptions } from '../handler/step-options.js';
 import type { Job } from '../job/job.js';
 import type { SavedAttempts, SavedFailure } from '../saved/step-format.js';
+import { failedStepMessage } from '../saved/stored-messages.js';
 import { MAX_MESSAGE_LENGTH, warnOnce, type ContextPort } from './context-port.js';
 import type { History } from './history.js';
 import { interruptionOf, warnOfLateValue } from './late-values.js';
@@ -73,7 +74,7 @@ export class Steps {
     if (name === undefined || (outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return this.history.plainFailures.unwind(thrown);
     const state = this.log.value<SavedAttempts>('attempts', name)!;
     if (this.history.isRevived(state, true)) return this.log.save('attempts', name, undefined).then(() => runAgain(name));
-    const error = new Error(`step '${name}' failed after ${state.failed} attempt${state.failed === 1 ? '' : 's'}`, { cause: thrown });
+    const error = new Error(failedStepMessage(name, state.failed), { cause: thrown });
     return fatal(error, state.deliberate ?? isDeliberate(thrown));
   }
 

@@ -1,4 +1,5 @@
 import type { AnyTransaction, Transaction } from '@orchd/storage/core';
+import { abortedMessage } from '../saved/stored-messages.js';
 import { recognizeAcrossCopies } from './across-copies.js';
 
 /** The part of `WorkflowContext` that middleware receives. A handler declares `WorkflowContext`. */
@@ -67,6 +68,6 @@ export class DeliveryEnded extends Error {
   override readonly name = 'DeliveryEnded';
 
   constructor(readonly reason: DeliveryEndReason) {
-    super(`the delivery was aborted: ${reason}`);
+    super(abortedMessage(reason));
   }
 }

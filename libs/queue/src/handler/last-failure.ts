@@ -1,8 +1,8 @@
 import type { RecordedError } from '@orchd/storage/core';
-import { DeliveryEnded } from './job-context.js';
 import type { StepFailure } from './job-events.js';
 import type { Job } from '../job/job.js';
 import { readRetryLine } from '../saved/retry-line.js';
+import { failedStepIn, mentionsCancellation } from '../saved/stored-messages.js';
 
 /** A failed attempt of a job, or of one of its steps. */
 export interface JobFailure {
@@ -14,16 +14,13 @@ export interface JobFailure {
   readonly at: number;
 }
 
-const FINAL_STEP = /^step '(.*?)' failed after \d+ attempts?/;
-const CANCELLED = new DeliveryEnded('cancelled').message;
-
 /**
  * Returns the failure after which a job is waiting for a retry, or the one that a dead job died of. It returns undefined for any other job,
  * including one that is running, or that has overcome its `error` and is now sleeping.
  */
 export function lastFailure(job: Omit<Job, 'payload' | 'result'>): JobFailure | undefined {
   const { state, error, waitsFor = 'group' } = job;
-  if (state === 'dead' && error) return { error: error.message, step: FINAL_STEP.exec(error.message)?.[1], at: error.at };
+  if (state === 'dead' && error) return { error: error.message, step: failedStepIn(error.message), at: error.at };
   // An operator's retry resets `starts`, but keeps the error and the log.
   if ((state !== 'delayed' && state !== 'ready') || waitsFor !== 'group' || job.starts === 0) return undefined;
   const stepFailure = readRetryLine(job.epoch, job.log.at(-1));
@@ -34,7 +31,7 @@ export function lastFailure(job: Omit<Job, 'payload' | 'result'>): JobFailure | 
 /** Whether the handler threw the error because its job was cancelled. The storage records it, although no attempt has failed. */
 export function isCancellation(job: Pick<Job, 'state' | 'cancelRequested' | 'cleanUp' | 'finishedAt'>, error: RecordedError): boolean {
   const hasFinishedJob = job.state === 'cancelled' && job.cancelRequested && !job.cleanUp && error.at === job.finishedAt;
-  return error.code === 'failed' && (hasFinishedJob || error.message.includes(CANCELLED));
+  return error.code === 'failed' && (hasFinishedJob || mentionsCancellation(error.message));
 }
 
 export function stepFailureLine({ name, attempt, maxAttempts }: StepFailure, text: string): string {

@@ -5,10 +5,9 @@ import { jobLabel } from '../logging/log.js';
 import { RESERVED } from '../saved/reserved.js';
 import { savedValues } from '../saved/saved-values.js';
 import { isStoppedRun } from '../saved/stopped-runs.js';
+import { expiredMessage, isExpiredMessage } from '../saved/stored-messages.js';
 import type { PoolSettings } from './pool-options.js';
 
-/** Matches the whole message of an expiry. A new error code would be unreadable for version 0.3. */
-const EXPIRED = /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/;
 /** A storage moves the due time of a ready job only into the future, so the new time must still be ahead when the call arrives. */
 const RENEWAL_MS = 1000;
 
@@ -61,7 +60,7 @@ export async function recordStart(storage: StorageAdapter, job: JobRecord): Prom
 /** Returns the message that explains why a cancelled job has expired, or null if it was cancelled for another reason. */
 export function expiryOf({ error, finishedAt }: Pick<JobRecord, 'error' | 'finishedAt'>): string | null {
   if (error === null) return null;
-  return error.at === finishedAt && EXPIRED.test(error.message) ? error.message : null;
+  return error.at === finishedAt && isExpiredMessage(error.message) ? error.message : null;
 }
 
 /** Cancels a claimed job, and records the reason as its error. The call can be repeated after a failure. */
@@ -80,7 +79,7 @@ export async function expireJob(
   if (isCancelled && lease === 'held' && (claimedWithRate || job.group?.rate))
     await storage.refund(job, { claimedWithRate }).catch(() => undefined);
   const waitedMs = job.startedAt! - job.runAt;
-  const error: JobError = { code: 'discarded', message: `expired: it had not started ${waitedMs} ms after it was due (expireAfterMs)` };
+  const error: JobError = { code: 'discarded', message: expiredMessage(waitedMs) };
   await storage.nack(job, error, { dead: true }).catch((problem: unknown) => {
     if (!isCancelled || !hasCode(problem, 'lease_lost')) throw problem;
   });
