@@ -23,7 +23,7 @@ const NEST = '^(node_modules/)?@nestjs/';
 
 /** The layers of libs/queue/src, from the lowest to the highest, with their directories and top-level files. */
 const QUEUE_LAYERS = {
-  base: ['logging/', 'time/', 'ignored-options.ts', 'real-timers.ts', 'version.ts'],
+  base: ['logging/', 'mistakes/', 'time/', 'real-timers.ts', 'version.ts'],
   job: ['job/', 'backoff/', 'recurrence/', 'saved/'],
   handler: ['handler/', 'middleware/', 'queue-rules.ts'],
   context: ['context/'],

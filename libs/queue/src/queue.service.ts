@@ -20,7 +20,8 @@ import type { SignalArguments } from './handler/define-signal.js';
 import type { SignalDefinition } from './handler/durable-context.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
-import { IgnoredOptions, rejectTransactions } from './ignored-options.js';
+import { rejectTransactions } from './mistakes/reject-transactions.js';
+import { Warnings } from './mistakes/warnings.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import type { JobRequest } from './job/job-request.js';
@@ -98,7 +99,7 @@ export class QueueService {
   /** @internal `RemoteWorkers` adds its maintenance here, so that `untilEmpty` can run the schedules of a process without a pool. */
   readonly scheduleRunners = new Set<ScheduleRunner>();
   readonly #log: NonNullable<QueueOptions['log']>;
-  readonly #ignored: IgnoredOptions;
+  readonly #warnings: Warnings;
   readonly #jobs: JobFactory;
   readonly #edits: JobEdits;
   readonly #results: JobResults;
@@ -124,8 +125,8 @@ export class QueueService {
     private readonly pool: WorkerPool | null = null,
   ) {
     this.#log = options.log ?? defaultLog('QueueService');
-    this.#ignored = new IgnoredOptions(this.#log);
-    this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
+    this.#warnings = new Warnings(this.#log);
+    this.#jobs = new JobFactory(storage, registry, options, pool, this.#warnings);
     const middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
     this.backlogRefresh = new BacklogRefresh(storage, pool !== null, () => !registry.remoteTypes.isEmpty || this.scheduleRunners.size > 0);
     this.#events = registry.events;
@@ -133,7 +134,7 @@ export class QueueService {
     const waits = (this.#waits = new JobWaits(storage, this.deliveryPublisher.outcomes));
     this.#live = new LiveWatches(storage, waits, this.#log);
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
-    this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
+    this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, warnings: this.#warnings, isRunning });
     this.#cancelledRuns = new CancelledRuns(storage, this.#log);
     const defaults = new FleetDefaults(storage, registry, this.#jobs, pool?.clock ?? systemClock);
     if (pool) pool.reportOptions = () => defaults.report();
@@ -141,7 +142,7 @@ export class QueueService {
     this.#results = new JobResults({
       waits,
       jobs: this.#jobs,
-      ignored: this.#ignored,
+      warnings: this.#warnings,
       enqueue: (request: JobRequest, how) => this.enqueue(request, how),
       waitFor: (id, how) => this.waitFor(id, how),
       isDraining: () => this.#draining,
@@ -191,7 +192,7 @@ export class QueueService {
     options: { sentAs?: unknown; validate?: boolean } & TransactionOption<AnyTransaction> = {},
   ): Promise<EnqueueOutcome> {
     this.#assertAccepting();
-    this.#ignored.check('second argument of enqueue', options, ENQUEUE_OPTIONS);
+    this.#warnings.warnIfUnknown('second argument of enqueue', options, ENQUEUE_OPTIONS);
     const { sentAs = request, transaction, validate = true } = options;
     return this.#enqueuer.one(request, sentAs, within(transaction), validate);
   }
@@ -206,7 +207,7 @@ export class QueueService {
   ): Promise<EnqueueOutcome[]> {
     if (requests.length === 0) return [];
     this.#assertAccepting();
-    this.#ignored.check('second argument of enqueueMany', options, ENQUEUE_OPTIONS);
+    this.#warnings.warnIfUnknown('second argument of enqueueMany', options, ENQUEUE_OPTIONS);
     const entries = Array.from(requests as readonly JobRequest[], (request, i) => {
       return { request, sentAs: options.sentAs?.[i] ?? request, path: `jobs[${i}].` };
     });
@@ -231,7 +232,7 @@ export class QueueService {
   async get<P = unknown, R = unknown>(id: string, options?: TypeOption<P, R> | number): Promise<Job<P, R> | null> {
     // `ids.map` passes an index as the second argument.
     const type = typeof options === 'number' ? undefined : options?.type;
-    if (typeof options === 'object') this.#ignored.check('get', options, ['type']);
+    if (typeof options === 'object') this.#warnings.warnIfUnknown('get', options, ['type']);
     const record = await this.storage.get(id);
     if (record) assertReadable(record);
     let job = checkedType(record && toJob<P, R>(await shown(this.storage, record)), type);
@@ -254,7 +255,7 @@ export class QueueService {
 
   /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
   saved(id: string, query: SavedListQuery): Promise<SavedList> {
-    this.#ignored.check('saved', query, ['of', 'cursor', 'limit', 'prefix', 'name']);
+    this.#warnings.warnIfUnknown('saved', query, ['of', 'cursor', 'limit', 'prefix', 'name']);
     return listSaved(this.storage, id, query);
   }
 
@@ -340,7 +341,7 @@ export class QueueService {
    * finished first.
    */
   async list(query: ListQuery & Pick<JobSearch, 'offset'> = {}): Promise<JobList> {
-    this.#ignored.check('list (search has more filters)', query, [...LIST_FIELDS, 'offset'], ['beforeId']);
+    this.#warnings.warnIfUnknown('list (search has more filters)', query, [...LIST_FIELDS, 'offset'], ['beforeId']);
     const { jobs, nextCursor } = await listJobs(this.storage, query);
     return { jobs: await toListedJobs(this.storage, jobs, query.brief), nextCursor };
   }
@@ -367,7 +368,7 @@ export class QueueService {
    */
   update<P = unknown>(id: string, change: JobChange<P>): Promise<Job<P>>;
   update<P>(id: string, change: JobChange<P>, extra?: unknown): Promise<Job<P>> {
-    this.#ignored.none('update', extra);
+    this.#warnings.warnIfOptions('update', extra);
     return this.#edits.update(id, change);
   }
 
@@ -384,7 +385,7 @@ export class QueueService {
     name: Signal,
     ...[value, options = {}]: SignalArguments<Signal>
   ): Promise<{ created: boolean }> {
-    return sendSignal(this.storage, this.#ignored, id, name, value, options);
+    return sendSignal(this.storage, this.#warnings, id, name, value, options);
   }
 
   /**
@@ -414,7 +415,7 @@ export class QueueService {
    * descendants of such a job are cancelled in any state. It cannot be combined with `dead`.
    */
   async cancel(id: string, options?: { children?: boolean; force?: boolean; dead?: boolean; states?: readonly JobState[] }): Promise<Job> {
-    this.#ignored.check('cancel', options, ['children', 'force', 'dead', 'states']);
+    this.#warnings.warnIfUnknown('cancel', options, ['children', 'force', 'dead', 'states']);
     const children = checkFlag('children', options?.children ?? false);
     if (checkFlag('dead', options?.dead)) requireCapability(this.storage.capabilities, 'cancelsDead', 'dead');
     const states = checkStates(options?.states);
@@ -446,7 +447,7 @@ export class QueueService {
   /** Retries the job with all of its saved steps. This form can be passed as a callback, for example to `map`. */
   retry(id: string): Promise<Job>;
   async retry(id: string, options?: { from?: string }): Promise<Job> {
-    if (typeof options !== 'number') this.#ignored.check('retry', options, ['from']);
+    if (typeof options !== 'number') this.#warnings.warnIfUnknown('retry', options, ['from']);
     if (options?.from === undefined) return this.redrive(id);
     this.#assertAccepting();
     return retryFrom(this.storage, id, options.from, () => this.redrive(id));
@@ -488,7 +489,7 @@ export class QueueService {
   /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */
   runNow(id: string): Promise<Job>;
   runNow(id: string, extra?: unknown): Promise<Job> {
-    this.#ignored.none('runNow', extra);
+    this.#warnings.warnIfOptions('runNow', extra);
     return this.promote(id);
   }
 
@@ -505,7 +506,7 @@ export class QueueService {
   /** Deletes a job that is not running, which frees its id and keys. Resolves with false if it does not exist. Rejects with `not_finished`. */
   delete(id: string): Promise<boolean>;
   delete(id: string, extra?: unknown): Promise<boolean> {
-    this.#ignored.none('delete', extra);
+    this.#warnings.warnIfOptions('delete', extra);
     this.#waits.forget(id);
     return this.storage.deleteJob(id).then(async (isDeleted) => {
       await this.#cancelledRuns.remove(id);
@@ -525,8 +526,8 @@ export class QueueService {
    * @param options.forMs resumes the queue after this many milliseconds. It never shortens an existing pause.
    */
   pause(queue: string, options?: { forMs?: number }): Promise<void> {
-    this.#ignored.check('pause', options, ['forMs']);
-    this.#ignored.warnIfTimestamp('pause', 'forMs', options?.forMs);
+    this.#warnings.warnIfUnknown('pause', options, ['forMs']);
+    this.#warnings.warnIfTimestamp('pause', 'forMs', options?.forMs);
     return this.storage.pause(queue, { forMs: options?.forMs }).then(() => this.pool?.releasePrefetched(queue));
   }
 
@@ -548,7 +549,7 @@ export class QueueService {
   async pauseGroup(queue: string, key: string, options: { forMs?: number } = {}): Promise<void> {
     const groupKey = searchedKey('key', key);
     await this.storage.pauseGroup(queue, groupKey, checkOptions('pauseGroup', options, { forMs: is.anything }));
-    this.#ignored.warnIfTimestamp('pauseGroup', 'forMs', options?.forMs);
+    this.#warnings.warnIfTimestamp('pauseGroup', 'forMs', options?.forMs);
     this.pool?.releasePrefetched(queue, groupKey);
   }
 
@@ -632,7 +633,7 @@ export class QueueService {
     query: RetryQuery = {},
   ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
     const known = LIST_FIELDS.filter((field) => field !== 'state');
-    this.#ignored.check('retryMany', query, known, ['payload']);
+    this.#warnings.warnIfUnknown('retryMany', query, known, ['payload']);
     return retryPage(this.#bulk, query, this.#log);
   }
 

@@ -1,5 +1,5 @@
 import { hasCode, type EnqueueOutcome, type StorageAdapter } from '@orchd/storage/core';
-import type { IgnoredOptions } from '../ignored-options.js';
+import type { Warnings } from '../mistakes/warnings.js';
 
 /** Merging is the normal case for a unique key, so only this many holders of a type are read in each period. */
 const READS_PER_PERIOD = 10;
@@ -14,7 +14,7 @@ export class CleanUpMerges {
 
   constructor(
     private readonly storage: StorageAdapter,
-    private readonly warnings: IgnoredOptions,
+    private readonly warnings: Warnings,
   ) {}
 
   /** Never rejects, so the request does not have to wait for it. */

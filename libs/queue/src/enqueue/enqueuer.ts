@@ -1,6 +1,6 @@
 import type { EnqueueOptions, EnqueueOutcome, StorageAdapter } from '@orchd/storage/core';
 import { scheduledAt } from '@orchd/storage/internal';
-import type { IgnoredOptions } from '../ignored-options.js';
+import type { Warnings } from '../mistakes/warnings.js';
 import type { BatchEntry, JobRequest } from '../job/job-request.js';
 import type { EnqueueChain } from '../middleware/chain.js';
 import type { JobWaits } from '../waiting/job-waits.js';
@@ -14,7 +14,7 @@ export interface EnqueuerParts {
   readonly jobs: JobFactory;
   readonly middleware: EnqueueChain;
   readonly waits: JobWaits;
-  readonly ignored: IgnoredOptions;
+  readonly warnings: Warnings;
   /** Whether the job's handler is running in this process. */
   readonly isRunning: (id: string) => boolean;
 }
@@ -26,7 +26,7 @@ export class Enqueuer {
   readonly #merges: CleanUpMerges;
 
   constructor(private readonly parts: EnqueuerParts) {
-    this.#merges = new CleanUpMerges(parts.storage, parts.ignored);
+    this.#merges = new CleanUpMerges(parts.storage, parts.warnings);
   }
 
   async one(request: JobRequest, sentAs: unknown, options: EnqueueOptions, validate = true): Promise<EnqueueOutcome> {
@@ -70,14 +70,14 @@ export class Enqueuer {
     sentAtMs: number,
     { transaction }: EnqueueOptions,
   ): EnqueueOutcome[] {
-    const { jobs, waits, ignored, isRunning } = this.parts;
+    const { jobs, waits, warnings, isRunning } = this.parts;
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.submitted++;
       else if (requests[i]!.unique) void this.#merges.check(outcome, sentAtMs);
       jobs.warnIfUngrouped(requests[i]!);
       waits.enqueued(outcome, sentAtMs, transaction !== undefined, requests[i]!.id !== undefined);
       const warning = !outcome.created && mergeWarning(requests[i]!, outcome, isRunning);
-      if (warning) ignored.warn(warning);
+      if (warning) warnings.warn(warning);
     });
     return outcomes;
   }
@@ -88,6 +88,6 @@ export class Enqueuer {
     if (scheduledAt({ id, type }) !== null) return;
     const problem = `a request for a '${type}' job returned a ${state} job with the same id or dedupeKey, so nothing will run`;
     const advice = 'That is expected for a duplicate request. If the request is for new work, give it its own id or dedupeKey';
-    this.parts.ignored.warn(`${problem}. ${advice}`, `repeat of stopped ${type}`);
+    this.parts.warnings.warn(`${problem}. ${advice}`, `repeat of stopped ${type}`);
   }
 }

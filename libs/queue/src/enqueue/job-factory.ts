@@ -5,16 +5,15 @@ import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { declaredOptions } from '../handler/handler-metadata.js';
 import { REQUEST_DEFAULTS } from '../handler/handler-options.js';
 import { applyRules, rulesOf } from '../handler/payload-rules.js';
-import type { IgnoredOptions } from '../ignored-options.js';
+import type { Warnings } from '../mistakes/warnings.js';
 import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
 import { compositionOf, groupOf, isComposed } from '../job/composition.js';
 import { payloadText, toNewJob, withQueueDefaults, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
 import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
+import { warnOfBackoff, warnOfRequest } from './request-warnings.js';
 
-const BACKOFF_OPTIONS = ['baseMs', 'capMs'];
-const HANDLER_BACKOFF_OPTIONS = [...BACKOFF_OPTIONS, 'delayMs', 'jitter'];
 const NO_OPTIONS: HandlerOptions = {};
 const invalid = (field: string, problem: string): Error => new InvalidArgumentError(field, problem);
 const checkDefaults = is.object(REQUEST_DEFAULTS);
@@ -30,7 +29,7 @@ export class JobFactory {
     private readonly registry: HandlerRegistry,
     options: QueueOptions,
     private readonly pool: { serves(queue: string): boolean; handles(type: string): boolean } | null,
-    private readonly ignored: IgnoredOptions,
+    private readonly warnings: Warnings,
   ) {
     this.defaults = jobDefaults(options);
     this.#isStrict = options.strict ?? false;
@@ -38,10 +37,10 @@ export class JobFactory {
     this.#remoteOptions = new Map(options.remoteHandlers?.flatMap(declaredOptions));
     const { baseMs, capMs } = this.defaults.backoff;
     if (options.retryBaseMs !== undefined && baseMs > capMs) {
-      ignored.warn(`retryBaseMs (${baseMs}) has no effect, because retryCapMs (${capMs}) is lower`);
+      warnings.warn(`retryBaseMs (${baseMs}) has no effect, because retryCapMs (${capMs}) is lower`);
     }
-    for (const [type, handlerOptions] of this.handlers()) this.#checkBackoff(type, handlerOptions);
-    registry.subscribe((handler) => this.#checkBackoff(handler.type, handler.options));
+    for (const [type, handlerOptions] of this.handlers()) warnOfBackoff(warnings, type, handlerOptions, this.defaults);
+    registry.subscribe((handler) => warnOfBackoff(warnings, handler.type, handler.options, this.defaults));
   }
 
   /** The type and options of every handler that this process knows, remote ones first. */
@@ -87,7 +86,7 @@ export class JobFactory {
 
   /** Serializes a new payload for a stored job. */
   replacementText(payload: unknown): string {
-    return payloadText(payload, 'payload', this.ignored.omissionsOf('a changed job'));
+    return payloadText(payload, 'payload', this.warnings.omissionsOf('a changed job'));
   }
 
   /** Warns if a request has no group, although its type has a limit or a rate for groups. */
@@ -95,7 +94,7 @@ export class JobFactory {
     if (group !== undefined) return;
     const warning =
       (defaults && this.registry.ungroupedWarning(type, defaults)) ?? this.registry.ungroupedWarning(type, this.#handlerOptions(type));
-    if (warning) this.ignored.warn(warning);
+    if (warning) this.warnings.warn(warning);
   }
 
   /** Throws `invalid_argument` for a bad request, and for a job that this process's workers could not run and no remote handler covers. */
@@ -105,37 +104,13 @@ export class JobFactory {
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
     const subject = `a '${String(request.type)}' job`;
-    const omit = this.ignored.omissionsOf(subject);
+    const omit = this.warnings.omissionsOf(subject);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs, omit);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
     if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
-    this.ignored.warnIfTimestamp(subject, 'delayMs', request.delayMs, 'use runAt');
-    this.ignored.warnIfTimestamp(subject, 'debounce.ms', request.debounce?.ms);
-    this.ignored.warnIfTimestamp(subject, 'childrenTimeoutMs', request.childrenTimeoutMs);
-    this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
-    if (request.backoff && options.backoff?.delayMs !== undefined) {
-      this.ignored.warn(`the backoff of a '${job.type}' job has no effect, because its handler sets backoff.delayMs`);
-    }
-    if (request.debounce !== undefined && request.group !== undefined) {
-      this.ignored.warn(
-        `debounced '${job.type}' jobs have their own group, so two jobs with one key can overlap, unless that group has a limit of 1 and ` +
-          'the handler does not wait for children',
-      );
-    }
-    if (defaults || this.registry.remoteTypes.has(job.type)) return job;
-    if (this.#isStrict && options === NO_OPTIONS) {
-      throw (
-        this.registry.whyMissing?.(job.type) ?? invalid('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`)
-      );
-    }
-    if (!this.pool || this.#remoteOptions.has(job.type)) return job;
-    if (this.pool.serves(job.queue) && this.pool.handles(job.type)) return job;
-    const reason = this.registry.whyMissing?.(job.type);
-    if (reason) throw reason;
-    const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
-    if (this.pool.serves(job.queue)) throw invalid('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
-    const problem = `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`;
-    throw new InvalidArgumentError('queue', problem);
+    warnOfRequest(this.warnings, subject, request, options);
+    if (!defaults) this.#assertRunnable(job, options);
+    return job;
   }
 
   /** The queue that the request's job will be in. */
@@ -166,11 +141,20 @@ export class JobFactory {
     return withQueueDefaults(this.defaults, this.registry.queues.defaultsOf(queue));
   }
 
-  #checkBackoff(type: string, { backoff }: HandlerOptions): void {
-    this.ignored.check(`backoff of '${type}'`, backoff, HANDLER_BACKOFF_OPTIONS);
-    const capMs = backoff?.capMs ?? this.defaults.backoff.capMs;
-    if (backoff?.baseMs !== undefined && backoff.baseMs > capMs) {
-      this.ignored.warn(`backoff.baseMs of '${type}' (${backoff.baseMs}) has no effect, because the cap is ${capMs}: raise backoff.capMs`);
+  #assertRunnable(job: NewJob, options: HandlerOptions): void {
+    if (this.registry.remoteTypes.has(job.type)) return;
+    if (this.#isStrict && options === NO_OPTIONS) {
+      throw (
+        this.registry.whyMissing?.(job.type) ?? invalid('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`)
+      );
     }
+    if (!this.pool || this.#remoteOptions.has(job.type)) return;
+    if (this.pool.serves(job.queue) && this.pool.handles(job.type)) return;
+    const reason = this.registry.whyMissing?.(job.type);
+    if (reason) throw reason;
+    const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
+    if (this.pool.serves(job.queue)) throw invalid('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
+    const problem = `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`;
+    throw new InvalidArgumentError('queue', problem);
   }
 }

@@ -1,5 +1,5 @@
 import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
-import { rejectTransactions } from '../ignored-options.js';
+import { rejectTransactions } from '../mistakes/reject-transactions.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/served-queues.js';
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';

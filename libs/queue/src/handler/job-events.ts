@@ -1,6 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { inCleanContext, InvalidArgumentError, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
-import { IgnoredOptions } from '../ignored-options.js';
+import { Warnings } from '../mistakes/warnings.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { hasEncryptedMessage, shown } from '../job/unreadable.js';
 import { defaultLog, jobLog, type Log } from '../logging/log.js';
@@ -68,7 +68,7 @@ export class JobEvents {
   /** The deliveries whose cancellation has been emitted. A late result reports the same delivery again. */
   readonly #cancelled = new WeakSet<JobRecord>();
   readonly #log: Log;
-  readonly #ignored: IgnoredOptions;
+  readonly #warnings: Warnings;
   #stop = new AbortController();
   #running = 0;
   /** @internal Called when the last running listener has finished, because a shutdown waits for that. */
@@ -79,7 +79,7 @@ export class JobEvents {
   /** @param log receives the errors that listeners throw */
   constructor(log: Log = defaultLog('JobEvents')) {
     this.#log = log;
-    this.#ignored = new IgnoredOptions(log);
+    this.#warnings = new Warnings(log);
   }
 
   /** @internal Whether no listener is running or about to run. */
@@ -95,7 +95,7 @@ export class JobEvents {
    */
   on(event: JobEventName, listener: JobListener, options: JobEventFilter = {}): void {
     if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
-    this.#ignored.check(`a listener of '${event}'`, options, ['type', 'queue']);
+    this.#warnings.warnIfUnknown(`a listener of '${event}'`, options, ['type', 'queue']);
     this.#subscriptions.push({ event, listener, type: options.type, queue: options.queue });
     this.onListener?.(event);
   }

@@ -2,7 +2,7 @@ import { InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
 import { checkObject, checkOptions, is } from '@orchd/storage/internal';
 import { rejectReservedSignal, type SignalOptions } from '../handler/define-signal.js';
 import type { SignalDefinition } from '../handler/durable-context.js';
-import type { IgnoredOptions } from '../ignored-options.js';
+import type { Warnings } from '../mistakes/warnings.js';
 import { signalText } from '../job/job-request.js';
 import { parseStored } from '../job/job.js';
 import { validate } from '../job/schema.js';
@@ -10,7 +10,7 @@ import { validate } from '../job/schema.js';
 /** Validates a signal and stores it with its job. */
 export async function sendSignal(
   storage: StorageAdapter,
-  ignored: IgnoredOptions,
+  warnings: Warnings,
   id: string,
   name: string | SignalDefinition,
   value: unknown,
@@ -20,7 +20,7 @@ export async function sendSignal(
   checkOptions('signal', options, { key: is.anything, transaction: is.anything });
   const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
   rejectReservedSignal(signal.name);
-  const text = signalText(value, ignored.omissionsOf(`the signal '${String(signal.name)}'`));
+  const text = signalText(value, warnings.omissionsOf(`the signal '${String(signal.name)}'`));
   const checked =
     signal.schema &&
     validate(signal.schema, text ? parseStored(text) : undefined, 'value', (field, problem) => new InvalidArgumentError(field, problem));

@@ -7,7 +7,7 @@ import type { Handler, JobHandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobListener } from '../handler/job-events.js';
 import { lastValue } from '../handler/observable.js';
-import { IgnoredOptions } from '../ignored-options.js';
+import { Warnings } from '../mistakes/warnings.js';
 import type { Job } from '../job/job.js';
 import type { HandlerOptionsFactory } from './decorators.js';
 import { contextIdOf, resolveFor, type Provider } from './job-scope.js';
@@ -30,7 +30,7 @@ export class HandlerExplorer implements OnModuleInit {
   readonly #listening = new WeakSet<object>();
   /** Nest 11 initializes a microservice twice, and an early call registers some providers ahead of the others. */
   readonly #registered = new Map<Provider, Promise<void>>();
-  readonly #warnings = new IgnoredOptions(nestLog('JobHandler'));
+  readonly #warnings = new Warnings(nestLog('JobHandler'));
   #early: Promise<void> | undefined;
   #isComplete = false;
 

@@ -5,7 +5,7 @@ import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
-import { IgnoredOptions } from '../ignored-options.js';
+import { Warnings } from '../mistakes/warnings.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { cancelJob } from '../management/cancel-tree.js';
@@ -85,7 +85,7 @@ export class DeclaredScheduler extends NotifiedService {
   protected readonly name = 'scheduler';
   readonly #plans: Plan[] = [];
   readonly #types = new Set<string>();
-  readonly #warnings = new IgnoredOptions(this.log);
+  readonly #warnings = new Warnings(this.log);
   readonly #cancelled: CancelledRuns;
   readonly #pauses: PausedSchedules;
   /** The schedules that were paused or resumed since their last tick started. */

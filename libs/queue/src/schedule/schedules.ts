@@ -3,7 +3,8 @@ import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orc
 import { checkInteger, checkObject, isUndecryptable, missingKeyId, type StopScheduleQuery } from '@orchd/storage/internal';
 import { readDeclaredSchedules, readProcesses, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
-import { IgnoredOptions, rejectTransactions } from '../ignored-options.js';
+import { rejectTransactions } from '../mistakes/reject-transactions.js';
+import { Warnings } from '../mistakes/warnings.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
 import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
@@ -66,7 +67,7 @@ const JUST_STARTED_MS = 10_000;
 
 /** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
-  readonly #ignored = new IgnoredOptions({ warn: (message) => this.host.warn?.(message) });
+  readonly #warnings = new Warnings({ warn: (message) => this.host.warn?.(message) });
   readonly #pauses: PausedSchedules;
   #reported: { readonly readMs: number; readonly schedules: readonly DeclaredSchedule[] } | undefined;
 
@@ -85,7 +86,7 @@ export class Schedules {
    * @param filter.text lists only schedules whose name or type contains this string, ignoring case
    */
   async list(filter: { readonly text?: string } = {}): Promise<Schedule[]> {
-    this.#ignored.check('schedules.list', filter, ['text']);
+    this.#warnings.warnIfUnknown('schedules.list', filter, ['text']);
     return this.#describeWithRuns(await this.#select({ text: filter.text }));
   }
 
@@ -142,7 +143,7 @@ export class Schedules {
     });
     for (const { problem } of findAmbiguities(schedule)) this.host.warn?.(`schedule '${name}': ${problem}`);
     const burst = burstWarning(wanted.type, wanted.cron);
-    if (burst) this.#ignored.warn(burst, `burst of ${wanted.type}`);
+    if (burst) this.#warnings.warn(burst, `burst of ${wanted.type}`);
     const ended = after.nextAt === null && endProblem(wanted, this.host.clock.wallMs());
     if (ended) this.host.warn?.(`schedule '${name}': ${ended}`);
     return { ...(await this.#describe(name, after)), created: before === null };
@@ -178,7 +179,7 @@ export class Schedules {
    * skipped while that job is unfinished. Rejects with `not_found`, or like `enqueue`.
    */
   async run(name: string, options: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
-    this.#ignored.check('schedules.run', options, ['dedupeKey']);
+    this.#warnings.warnIfUnknown('schedules.run', options, ['dedupeKey']);
     const schedule = mustExist(name, await this.#find(name));
     const sentAs = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
     const request = { ...sentAs, ...(await this.host.requestOf?.(name, schedule)) };
@@ -190,7 +191,7 @@ export class Schedules {
 
   /** Returns the next three runs of a timing in epoch ms, or fewer if it reaches `endAt`. Throws `invalid_argument`. */
   preview(timing: ScheduleTiming, options: StrictOption = {}): number[] {
-    this.#ignored.check('schedules.preview', options, ['strict']);
+    this.#warnings.warnIfUnknown('schedules.preview', options, ['strict']);
     if (options.strict) assertUnambiguous(timing);
     return firstRuns(readTiming(timing), 3, this.host.clock.wallMs());
   }

@@ -1,7 +1,7 @@
 import type { EnqueueOutcome } from '@orchd/storage/core';
 import { checkDuration, checkOptions, is } from '@orchd/storage/internal';
 import type { JobFactory } from '../enqueue/job-factory.js';
-import type { IgnoredOptions } from '../ignored-options.js';
+import type { Warnings } from '../mistakes/warnings.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { inWords } from '../logging/log.js';
@@ -20,7 +20,7 @@ interface WaitOptions {
 interface ResultsHost {
   readonly waits: JobWaits;
   readonly jobs: JobFactory;
-  readonly ignored: IgnoredOptions;
+  readonly warnings: Warnings;
   enqueue(request: JobRequest & { readonly [AWAITED]: unknown }, options: { sentAs: unknown }): Promise<EnqueueOutcome>;
   waitFor(id: string, options: WaitOptions): Promise<Job | null>;
   isDraining(): boolean;
@@ -37,7 +37,7 @@ export class JobResults {
       enqueue: (mark) => this.host.enqueue({ ...request, [AWAITED]: mark }, { sentAs: request }),
       mayLoseMark: (request.unique ?? request.debounce) !== undefined,
       warn: ({ type }, error) =>
-        this.host.ignored.warn(`enqueueAndWait could not remove a '${type}' job, which stays until it is pruned: ${inWords(error)}`),
+        this.host.warnings.warn(`enqueueAndWait could not remove a '${type}' job, which stays until it is pruned: ${inWords(error)}`),
     };
     const end = await this.host.waits.forRequest(marked, timeoutMs, signal);
     return resultOfRequest(end, signal, this.host.isDraining(), () => this.host.jobs.create(request, request));
@@ -60,7 +60,7 @@ export class JobResults {
   }
 
   #waitTimeoutMs(options: WaitOptions): number {
-    this.host.ignored.check('waitFor', options, WAIT_OPTIONS);
+    this.host.warnings.warnIfUnknown('waitFor', options, WAIT_OPTIONS);
     return checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
   }
 }

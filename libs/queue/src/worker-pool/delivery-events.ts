@@ -2,7 +2,7 @@ import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@
 import type { RateLimitScope } from '../handler/handler-outcome.js';
 import type { StepFailure } from '../handler/job-events.js';
 import { jobLabel } from '../logging/log.js';
-import { timestampWarning } from '../time/timestamp-warning.js';
+import { timestampWarning } from '../mistakes/timestamp-warning.js';
 
 /** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
 export type DeliveryOutcome = 'done' | JobErrorCode | 'snoozed' | 'cancelled';

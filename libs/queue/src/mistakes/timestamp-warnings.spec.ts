@@ -1,12 +1,12 @@
 import { jest } from '@jest/globals';
-import type { WorkflowContext } from './handler/durable-context.js';
-import type { HandlerOptions } from './handler/handler.js';
-import { RateLimited, SnoozeJob } from './handler/thrown-outcomes.js';
-import type { JobRequest } from './job/job-request.js';
-import { RemoteWorkers } from './remote-workers/remote-workers.js';
-import { timestampWarning } from './time/timestamp-warning.js';
-import { Workflow } from './worker-pool/durable/workflow.fixture.js';
-import { SandboxFixture } from './worker-pool/sandbox/sandbox.fixture.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
+import type { HandlerOptions } from '../handler/handler.js';
+import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
+import type { JobRequest } from '../job/job-request.js';
+import { RemoteWorkers } from '../remote-workers/remote-workers.js';
+import { timestampWarning } from './timestamp-warning.js';
+import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { SandboxFixture } from '../worker-pool/sandbox/sandbox.fixture.js';
 
 const YEAR = 365 * 86_400_000;
 const NOW = Date.UTC(2026, 5, 1);

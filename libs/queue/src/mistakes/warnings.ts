@@ -1,42 +1,24 @@
 import { inspect } from 'node:util';
-import { InvalidArgumentError, type TransactionOption } from '@orchd/storage/core';
 import { counterpartOf } from '@orchd/storage/internal';
-import type { Log } from './logging/log.js';
-import { timestampWarning } from './time/timestamp-warning.js';
+import type { Log } from '../logging/log.js';
+import { timestampWarning } from './timestamp-warning.js';
 
 /** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
 const MAX_WARNINGS = 100;
 
-type AsyncMethod = (...args: never[]) => Promise<unknown>;
-type AsyncMethodName<T> = { [Name in keyof T]: T[Name] extends AsyncMethod ? Name : never }[keyof T] & string;
-
-/**
- * Makes methods that cannot join a transaction reject `{ transaction }` in any argument, including one that they do not declare. A warning
- * would not be enough, because the change would survive a rollback.
- */
-export function rejectTransactions<T>(prototype: T, names: readonly AsyncMethodName<T>[]): void {
-  for (const name of names) {
-    const apply = (method: AsyncMethod, self: T, args: (TransactionOption | undefined)[]): unknown =>
-      args.some((argument) => argument?.transaction != null)
-        ? Promise.reject(new InvalidArgumentError('transaction', `is not an option of ${name}. Make this call after your commit`))
-        : Reflect.apply(method, self, args);
-    Object.defineProperty(prototype, name, { value: new Proxy(prototype[name] as AsyncMethod, { apply }) });
-  }
-}
-
-/** Warns once about each option that is ignored. Throwing instead would break applications that have always passed it. */
-export class IgnoredOptions {
+/** Warns once about each probable mistake, such as an ignored option. Throwing instead would break applications that already make it. */
+export class Warnings {
   readonly #warned = new Set<string>();
 
   constructor(private readonly log: Pick<Log, 'warn'>) {}
 
   /** Warns about an options object that was passed to a method without options. Other values can be the extra arguments of a callback. */
-  none(method: string, extra: unknown): void {
+  warnIfOptions(method: string, extra: unknown): void {
     if (typeof extra === 'object' && extra !== null) this.warn(`${method} takes no options, so its last argument has no effect`);
   }
 
   /** Warns about every property of `options` that is not `known` or `internal`, and about options that are not an object. */
-  check(subject: string, options: unknown, known: readonly string[], internal: readonly string[] = []): void {
+  warnIfUnknown(subject: string, options: unknown, known: readonly string[], internal: readonly string[] = []): void {
     if (options === undefined || options === null) return;
     if (typeof options !== 'object') return this.warn(`${subject}: a ${typeof options} has no effect, expected { ${known.join(', ')} }`);
     for (const name in options) {

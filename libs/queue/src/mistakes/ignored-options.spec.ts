@@ -1,11 +1,11 @@
 import { jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { LIMITS } from '@orchd/storage';
-import type { HandlerOptions } from './handler/handler.js';
-import { QueueService } from './queue.service.js';
-import { OrchdTestingModule } from './testing/orchd-testing.module.js';
-import type { WorkerPoolOptions } from './worker-pool/pool-options.js';
-import { PoolFixture } from './worker-pool/pool.fixture.js';
+import type { HandlerOptions } from '../handler/handler.js';
+import { QueueService } from '../queue.service.js';
+import { OrchdTestingModule } from '../testing/orchd-testing.module.js';
+import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
+import { PoolFixture } from '../worker-pool/pool.fixture.js';
 
 let fixture: PoolFixture;
 

@@ -1,9 +1,9 @@
-import type { Handler } from './handler/handler.js';
-import { HandlerRegistry } from './handler/handler.registry.js';
-import { DiscardJob } from './handler/thrown-outcomes.js';
-import { QueueService } from './queue.service.js';
-import { burstWarning } from './recurrence/ambiguity.js';
-import { SandboxFixture } from './worker-pool/sandbox/sandbox.fixture.js';
+import type { Handler } from '../handler/handler.js';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import { DiscardJob } from '../handler/thrown-outcomes.js';
+import { QueueService } from '../queue.service.js';
+import { burstWarning } from '../recurrence/ambiguity.js';
+import { SandboxFixture } from '../worker-pool/sandbox/sandbox.fixture.js';
 
 let f: SandboxFixture;
 let producer: QueueService;

@@ -1,14 +1,14 @@
 import { Test } from '@nestjs/testing';
-import { HandlerRegistry } from './handler/handler.registry.js';
-import type { JobRequest } from './job/job-request.js';
-import type { Job } from './job/job.js';
-import { silentLog } from './logging/log.js';
-import { JobHandler, OnJobEvent } from './nest/decorators.js';
-import { QueueService } from './queue.service.js';
-import { createQueue, type CreateQueueOptions, type Queue } from './standalone/create-queue.js';
-import { OrchdTesting } from './testing/orchd-testing.js';
-import { OrchdTestingModule } from './testing/orchd-testing.module.js';
-import { until } from './worker-pool/pool.fixture.js';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import type { JobRequest } from '../job/job-request.js';
+import type { Job } from '../job/job.js';
+import { silentLog } from '../logging/log.js';
+import { JobHandler, OnJobEvent } from '../nest/decorators.js';
+import { QueueService } from '../queue.service.js';
+import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
+import { OrchdTesting } from '../testing/orchd-testing.js';
+import { OrchdTestingModule } from '../testing/orchd-testing.module.js';
+import { until } from '../worker-pool/pool.fixture.js';
 
 @JobHandler('file.import', { maxAttempts: 2 })
 @JobHandler('file.export', { queue: 'exports' })
