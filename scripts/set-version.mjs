@@ -33,3 +33,13 @@ for (const file of manifests.trim().split('\n')) {
   for (const entry of [manifest, ...workspaces]) if (entry.version === old) entry.version = version;
   writeFileSync(file, `${JSON.stringify(manifest, null, 2)}\n`);
 }
+
+if (!version.includes('-')) writeFileSync('CHANGELOG.md', withHeading(readFileSync('CHANGELOG.md', 'utf8')));
+
+function withHeading(changelog) {
+  return changelog.replace(/^## (.+)$/m, (heading, newest) => {
+    if (newest === 'Unreleased' || newest === version) return `## ${version}`;
+    console.warn(`CHANGELOG.md has no "Unreleased" section, so it now says that ${version} behaves like ${newest}.`);
+    return `## ${version}\n\nThis version behaves like ${newest}.\n\n${heading}`;
+  });
+}
