@@ -65,6 +65,24 @@ it("gives a job its queue's defaults, and changes the queue's workers", async ()
   expect(await queue.waitFor(id)).toMatchObject({ state: 'done' });
 });
 
+it('keeps a queue paused across a restart, until the pause expires', async () => {
+  const [clock, send] = [new testing.ManualClock(), jest.fn()];
+  const options = { dataDir: services.folder(), log, clock, queues: { default: 1, mail: 1 }, handlers: { send, other: () => undefined } };
+  const first = await orchd.createQueue(options);
+  queues.push(first);
+  await run('workers', 'Pausing a queue', { queue: first });
+  const { id } = await first.enqueue({ type: 'send', queue: 'mail' });
+  await first.close();
+
+  const second = await orchd.createQueue(options);
+  queues.push(second);
+  await second.enqueueAndWait({ type: 'other' });
+  expect(await second.get(id)).toMatchObject({ state: 'ready' });
+  expect(send).not.toHaveBeenCalled();
+  clock.advance(600_000);
+  await eventually('the pause to expire', () => send.mock.calls.length > 0);
+});
+
 it('stops a long job in a shutdown, and the next process finishes it without using an attempt', async () => {
   const [dataDir, imported] = [services.folder(), new Set<string>()];
   let closed: Promise<void> | undefined;
