@@ -101,7 +101,18 @@ it.each([
   expect(service.stderr).toContain('db is down');
 });
 
-it('lets orchd postgres migrate ignore the module', async () => {
-  const env = { ORCHD_STORAGE: './storage.mjs', ORCHD_POSTGRES_URL: `postgres://orchd@127.0.0.1:${await freePort()}/orchd` };
-  await expect(app.run([join(app.orchd, 'dist/service/main.js'), 'postgres', 'migrate'], env)).rejects.toThrow('ECONNREFUSED');
+it('lets a tracer flush if the start fails on a built-in storage', async () => {
+  const tracer = `require('node:http').createServer = () => { throw new Error('a hook failed'); };
+    process.once('beforeExit', () => console.error('flushed'));`;
+  const service = launch('memory', { NODE_OPTIONS: `--require ./${write('tracer.cjs', tracer)}` });
+  expect(await service.exited).toMatchObject({ code: 1 });
+  expect(service.stderr).toMatch(/a hook failed.*flushed/s);
+});
+
+it.each([
+  ['ignores a module', './storage.mjs', 'ECONNREFUSED'],
+  ['rejects a misspelled storage', 'postgresql', 'ORCHD_STORAGE'],
+])('orchd postgres migrate %s', async (_, ORCHD_STORAGE, message) => {
+  const env = { ORCHD_STORAGE, ORCHD_POSTGRES_URL: `postgres://orchd@127.0.0.1:${await freePort()}/orchd` };
+  await expect(app.run([join(app.orchd, 'dist/service/main.js'), 'postgres', 'migrate'], env)).rejects.toThrow(message);
 });

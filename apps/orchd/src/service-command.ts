@@ -2,6 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { CommandError } from './cli/command-error.js';
 import { addServiceFlags, readSettings, type CommandLine } from './config/read-settings.js';
+import { isModulePath } from './config/settings.js';
 import { VERSION } from './config/version.js';
 import { EXIT, type ExitCode } from './life-cycle/exit-codes.js';
 import { MIN_OPEN_FILES, openFilesLimit } from './life-cycle/open-files.js';
@@ -57,6 +58,7 @@ async function serve({ settings, warnings }: Extract<CommandLine, { kind: 'run' 
     return code;
   } catch (error) {
     if (!(error instanceof CommandError)) {
+      if (!isModulePath(settings.storage)) throw error;
       // Rethrowing would only set the exit code, and a connection of a custom adapter would keep the process alive.
       process.stderr.write(`${inspect(error)}\n`);
       return EXIT.bug;

@@ -142,7 +142,7 @@ export async function migratePostgres(
   settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword' | 'credentials'> = {},
   grantTo?: string,
 ): Promise<SchemaMigration> {
-  const { url, schema, password, logins } = postgresOptions(resolveStorageSettings({ ...settings, storage: 'postgres' }));
+  const { url, schema, password, logins } = postgresOptions(resolveStorageSettings(settings));
   const { migrateSchema } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
   return migrateSchema({ url: checkPostgresUrl(url), schema, password, logins }, grantTo);
 }

@@ -2,6 +2,7 @@ import { bareText, environmentText } from '@orchd/storage/settings';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { print, warn } from '../cli/output.js';
+import { isModulePath } from '../config/settings.js';
 import { shadowedVariables } from '../config/shadowed-variables.js';
 
 const HELP = `
@@ -43,6 +44,8 @@ async function migrateSchema({ postgresUrl, postgresSchema, grant, print: prints
   const schema = bareText(postgresSchema ?? environmentText(process.env, 'ORCHD_POSTGRES_SCHEMA') ?? 'orchd');
   const { migratePostgres, postgresMigrationScript } = await import('@orchd/storage/migration');
   if (printsSql) return print(await postgresMigrationScript(schema, grant));
+  // The library validates ORCHD_STORAGE, but only the service accepts a module there.
+  if (isModulePath(bareText(environmentText(process.env, 'ORCHD_STORAGE') ?? ''))) process.env.ORCHD_STORAGE = 'postgres';
   const { before, after, added } = await migratePostgres({ postgresUrl, postgresSchema: schema }, grant);
   const changes = [
     ...(before === after ? [] : [before === null ? 'created' : `upgraded from version ${before}`]),
