@@ -170,6 +170,16 @@ describe('shutdown', () => {
     await Promise.all([idle.closed, kept.closed, upload.closed]);
   });
 
+  it('gives a connection that a proxy has opened in advance a second to send its request', async () => {
+    const service = await orchd.start();
+    const unused = await RawSocket.open(service.port);
+    await service.call('GET', '/healthz');
+    const signalledAt = performance.now();
+    service.signal('SIGTERM');
+    await unused.closed;
+    expect(performance.now() - signalledAt).toBeGreaterThan(900);
+  });
+
   it('responds accurately under load: after the restart, every job with a 201 exists and none with a 503 draining does', async () => {
     const dataDir = orchd.folder();
     const service = await orchd.start({ dataDir });

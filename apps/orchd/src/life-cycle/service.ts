@@ -1,5 +1,5 @@
 import 'reflect-metadata';
-import { NestFactory } from '@nestjs/core';
+import { NestApplication, NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { StorageStream } from '@orchd/api';
 import { RemoteWorkers, WorkerPool } from '@orchd/queue';
@@ -20,6 +20,10 @@ import { EXIT, exitCodeOf, type ExitCode } from './exit-codes.js';
 import { ServicePhase } from './service-phase.js';
 import { loadAdapter } from './storage-module.js';
 import { UntilEmpty } from './until-empty.js';
+
+// Since 12.8, Nest closes a connection that has sent nothing as soon as the server closes. A proxy may be about to use that connection, so
+// it gets the same time as the others in `createHttpAdapter`.
+Object.assign(NestApplication.prototype, { trackConnections: () => undefined });
 
 /** The process exits this long after the grace period, even if something is still open. */
 const FORCED_EXIT_MS = 2000;
