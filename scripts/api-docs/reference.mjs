@@ -56,6 +56,8 @@ const OPTIONS = {
   mergeReadme: true,
   hidePageHeader: true,
   hideBreadcrumbs: true,
+  // TypeDoc numbers repeated names differently from GitHub, so a link such as `#job-2` needs an explicit anchor.
+  useHTMLAnchors: true,
   useCodeBlocks: true,
   expandObjects: true,
   expandParameters: true,
@@ -67,8 +69,10 @@ const OPTIONS = {
 
 /** Replacements that remove what only repeats the signature above it: sections without a description, and the links into them. */
 const NOISE = [
+  // A heading already provides the anchor that has no number.
+  [/^<a id="[^"]+(?<!-\d+)"><\/a>\n\n/gm, ''],
   [/^#+ (Type )?Parameters\n\n(?!.*\| Description)(\|.*\n)+\n?/gm, ''],
-  [/^#+ Returns\n\n.+\n(\n(?=#|\*\*\*)|(?![^]))/gm, ''],
+  [/^#+ Returns\n\n.+\n(\n(?=#|\*\*\*|<a )|(?![^]))/gm, ''],
   [/^#+ (Overrides|Implementation of|Inherited from)\n\n.+\n\n?/gm, ''],
   [/\[(`\w+`)\]\(#type-parameter-[\w-]+\)/g, '$1'],
   [/__namedParameters/g, 'options'],

@@ -7,7 +7,7 @@ import { typeErrors } from '../harness/type-check.js';
 jest.setTimeout(300_000);
 
 const ROOT = join(import.meta.dirname, '../..');
-const SKIPPED = /(^|\/)(node_modules|dist|reports|coverage|\.git)$|^docs\/api$/;
+const SKIPPED = /(^|\/)(node_modules|dist|reports|coverage|\.git)$/;
 
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
 const prose = (page: string) => read(page).replace(/^```.*?^```$/gms, '');
@@ -28,8 +28,8 @@ function linksOf(page: string): { page: string; target: string; anchor: string |
   }));
 }
 
-/** The benchmarks and the design decisions have their own indexes, and are not part of the manual. */
-const MANUAL = pagesIn('docs').filter((page) => !/^docs\/(adr|bench)\//.test(page));
+/** The API reference, the benchmarks and the design decisions have their own indexes, and are not part of the manual. */
+const MANUAL = pagesIn('docs').filter((page) => !/^docs\/(adr|api|bench)\//.test(page));
 
 /** Declarations that the code in the table cells relies on. */
 const GIVEN = `
@@ -114,19 +114,24 @@ describe('the tour of the source', () => {
 });
 
 describe('the links between pages', () => {
-  const anchors = (page: string) =>
+  const headings = (page: string) =>
     Array.from(prose(page).matchAll(/^#+ (.*)$/gm), ([, title]) =>
       title!
         .toLowerCase()
         .replace(/[^\w -]/g, '')
         .replaceAll(' ', '-'),
     );
+  const anchorsOf = (page: string) => [...headings(page), ...Array.from(prose(page).matchAll(/<a id="(.+?)"/g), ([, id]) => id)];
 
   it('lead to files and headings that exist', () => {
-    const links = pagesIn('.').flatMap(linksOf);
+    const pages = pagesIn('.');
+    const anchors = new Map(pages.map((page) => [page, anchorsOf(page)]));
+    const links = pages.flatMap(linksOf);
     expect(links.length).toBeGreaterThan(100);
     const exists = (target: string) => existsSync(join(ROOT, target));
-    const broken = links.filter(({ target, anchor }) => !exists(target) || (anchor !== undefined && !anchors(target).includes(anchor)));
+    const broken = links.filter(
+      ({ target, anchor }) => !exists(target) || (anchor !== undefined && !anchors.get(target)?.includes(anchor)),
+    );
     expect(broken).toEqual([]);
   });
 });
