@@ -10,7 +10,7 @@ import voidOnlyOnPromises from './scripts/eslint/void-only-on-promises.mjs';
 const NAN_AS_STATE = 'Do not use NaN as a state. Use undefined, null or an explicit state instead.';
 
 export default defineConfig(
-  globalIgnores(['**/dist/', '**/node_modules/', 'reports/', 'coverage/']),
+  globalIgnores(['**/dist/', '**/node_modules/', 'reports/', 'coverage/', 'site/.vitepress/.temp/']),
   js.configs.recommended,
   {
     plugins: { orchd: { rules: { 'max-lines': maxLines, 'void-only-on-promises': voidOnlyOnPromises } } },

@@ -34,7 +34,7 @@ const common = {
   testEnvironment: '<rootDir>/scripts/jest/environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
-  modulePathIgnorePatterns: ['/dist/', '<rootDir>/reports/'],
+  modulePathIgnorePatterns: ['/dist/', '<rootDir>/reports/', '<rootDir>/site/'],
   moduleNameMapper: {
     '^\\./entry-files\\.js$': '<rootDir>/scripts/jest/entry-files.mjs',
     '^(\\.{1,2}/.*)\\.js$': '$1',

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directories: ['/', '/scripts/api-docs', '/scripts/kubernetes', '/test/bench/rivals']
+    directories: ['/', '/scripts/api-docs', '/scripts/kubernetes', '/site', '/test/bench/rivals']
     schedule: { interval: weekly }
     # The ranges in the manifests are promises to users, so only a maintainer changes them.
     versioning-strategy: lockfile-only
