@@ -39,6 +39,8 @@ if (!version.includes('-')) writeFileSync('CHANGELOG.md', withHeading(readFileSy
 function withHeading(changelog) {
   return changelog.replace(/^## (.+)$/m, (heading, newest) => {
     if (newest === 'Unreleased' || newest === version) return `## ${version}`;
+    // A patch always fixes something, which only its author can describe.
+    if (!version.endsWith('.0')) return heading;
     console.warn(`CHANGELOG.md has no "Unreleased" section, so it now says that ${version} behaves like ${newest}.`);
     return `## ${version}\n\nThis version behaves like ${newest}.\n\n${heading}`;
   });

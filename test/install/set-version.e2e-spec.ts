@@ -39,6 +39,10 @@ describe('set-version.mjs', () => {
     expect(changelogAfter(`## Unreleased${notes}`, '1.0.0-rc.1', '1.0.0')).toBe(`## 1.0.0${notes}`);
   });
 
+  it('does not claim that a patch without notes changes nothing', () => {
+    expect(changelogAfter(RELEASED, '0.13.1')).toBe(RELEASED);
+  });
+
   it('adds one section for a release without changes, even if it runs twice', () => {
     expect(changelogAfter(RELEASED, '1.0.0', '1.0.0')).toBe(`## 1.0.0\n\nThis version behaves like 0.13.0.\n\n${RELEASED}`);
   });
