@@ -9,7 +9,7 @@ import { REDIS, RedisFixture } from '../harness/redis.js';
 
 /** A rate can only be measured over time. This period includes the moment at which all long polls time out. */
 const WINDOW_S = 12;
-/** A process has finished starting once it has sent nothing for this long. */
+/** A pause of this length separates two rounds of commands. */
 const QUIET_MS = 400;
 
 describeWith([REDIS], 'an idle process on Redis', () => {
@@ -31,9 +31,11 @@ describeWith([REDIS], 'an idle process on Redis', () => {
   it('sends at most two commands a second with 1 or 100 queues, and none if it only enqueues', async () => {
     const monitor = await new Redis(redis.server.url, { protocol: 2, lazyConnect: true }).monitor();
     const repaired = new Set<string>();
-    // A new namespace gets an index repair, which can pause for longer than QUIET_MS. Its last script has the argument `stay`.
-    monitor.on('monitor', (_time: string, args: string[], _source: string, db: string) => {
+    const longPolls = [0, 0, 0];
+    monitor.on('monitor', (_time: string, args: string[], source: string, db: string) => {
+      // A new namespace gets an index repair, which can pause for longer than QUIET_MS. Its last script has the argument `stay`.
       if (args.includes('stay')) repaired.add(db);
+      if (args[0] === 'xread' && source !== 'lua') longPolls[Number(db)]! += 1;
     });
     const processes = await Promise.all([0, 1, 100].map((queueCount, db) => start(db, queueCount)));
     try {
@@ -44,6 +46,8 @@ describeWith([REDIS], 'an idle process on Redis', () => {
         lastSentMs = performance.now();
       });
       await eventually(() => expect(repaired.size).toBe(processes.length));
+      // A worker defers part of its start, such as the scan for unserved jobs. That part is over when its first long poll times out.
+      await eventually(() => expect(Math.min(...longPolls.slice(1))).toBeGreaterThan(1), 30_000);
       await eventually(() => expect(performance.now() - lastSentMs).toBeGreaterThan(QUIET_MS));
       sent = [[], [], []];
       const startedMs = performance.now();
