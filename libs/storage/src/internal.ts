@@ -13,6 +13,7 @@ export { NO_RETRY_SIGNAL } from './contract/signals.js';
 export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
 export type { OptionChecks } from './contract/value-checks.js';
 export { BEFORE_NEXT_POLL } from './long-poll/pending-claims.js';
+export { renewAfterStall } from './outage/renew-after-stall.js';
 export { StallWatch } from './outage/stall-watch.js';
 export { claimForWorker } from './stream/claim-for-worker.js';
 export { createStorageFor } from './storage.factory.js';

@@ -1,7 +1,7 @@
 import { jest } from '@jest/globals';
 import { OrchdError, systemClock } from '@orchd/storage/core';
 import { silentLog } from '../logging/log.js';
-import { PoolFixture } from '../worker-pool/pool.fixture.js';
+import { PoolFixture, turns, until } from '../worker-pool/pool.fixture.js';
 import { RemoteWorkers } from './remote-workers.js';
 
 const LEASE_MS = 600_000;
@@ -15,6 +15,7 @@ describe.each([undefined, 'first'])('A service that answers a claim with the key
     f = await PoolFixture.create();
     f.storage.share();
     jest.spyOn(systemClock, 'monoMs').mockImplementation(() => f.clock.monoMs());
+    jest.spyOn(systemClock, 'wallMs').mockImplementation(() => f.clock.wallMs());
     jest.spyOn(systemClock, 'setTimer').mockImplementation((ms, callback) => f.clock.setTimer(ms, callback));
     workers = new RemoteWorkers(f.storage, f.registry, f.queue, f.pool, { log: silentLog });
     for (const id of ['a', 'b', 'c']) await f.enqueueRaw({ id });
@@ -51,6 +52,30 @@ describe.each([undefined, 'first'])('A service that answers a claim with the key
     f.storage.heal('release');
     f.clock.advance(1000);
     expect(await f.inState('a', 'ready')).toMatchObject({ requeues: 0, releases: 1 });
+  });
+
+  it('releases the jobs if an adapter throws instead of rejecting', async () => {
+    const fail = () => {
+      throw DOWN;
+    };
+    jest.spyOn(f.storage, 'extend').mockImplementationOnce(fail);
+    jest.spyOn(f.storage, 'release').mockImplementationOnce(fail);
+    expect(await claim(() => f.clock.stall(LEASE_MS * 0.6))).toEqual([]);
+    f.clock.advance(1000);
+    expect(await f.inState('a', 'ready')).toMatchObject({ requeues: 0, releases: 1 });
+  });
+
+  it('releases the jobs before their leases expire if the renewal is not answered', async () => {
+    f.storage.hang('extend');
+    const ids = claim(() => {
+      f.clock.stall(LEASE_MS * 0.6);
+      f.clock.jumpWall(LEASE_MS * 0.6);
+    });
+    await until(() => f.storage.calls.extend === 1, 'the renewal');
+    f.clock.advance(LEASE_MS * 0.3);
+    await turns();
+    expect(await f.record('a')).toMatchObject({ state: 'ready', requeues: 0, releases: 1 });
+    expect(await ids).toEqual([]);
   });
 
   it('renews nothing if it has only waited', async () => {

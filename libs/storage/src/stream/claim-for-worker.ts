@@ -1,4 +1,5 @@
 import { hasCode, type ClaimRequest, type Clock, type JobRecord, type StorageAdapter } from '../contract/index.js';
+import { renewAfterStall } from '../outage/renew-after-stall.js';
 import { StallWatch } from '../outage/stall-watch.js';
 
 const RETRY_MS = 500;
@@ -10,18 +11,19 @@ const RETRY_MS = 500;
 export async function claimForWorker(storage: StorageAdapter, request: ClaimRequest, clock: Clock): Promise<JobRecord[]> {
   // The leases of a storage in this process do not expire while the process stalls.
   if (!storage.capabilities.shared) return storage.claim(request);
-  const stalls = new StallWatch(clock, request.leaseMs);
+  const { leaseMs } = request;
+  const stalls = new StallWatch(clock, leaseMs);
   let sentAtMs = clock.monoMs();
   stalls.start();
   try {
     let jobs = await storage.claim(request);
     while (jobs.length > 0 && stalls.hasStalledSince(sentAtMs)) {
       sentAtMs = clock.monoMs();
-      const leases = jobs.map((lease) => ({ lease }));
-      const outcomes = await storage.extend(leases, request.leaseMs).catch(() => []);
-      for (const [i, job] of jobs.entries()) if (outcomes[i] !== 'held' && outcomes[i] !== 'lost') release(storage, job, clock);
+      const leftMs = (jobs[0]!.startedAt ?? 0) + leaseMs - clock.wallMs();
+      const outcomes = (await renewAfterStall(storage, jobs, { leaseMs, leftMs, clock })) ?? [];
+      for (const [i, job] of jobs.entries()) if (outcomes[i] !== 'held' && outcomes[i] !== 'lost') void release(storage, job, clock);
       jobs = jobs.filter((_, i) => outcomes[i] === 'held');
-      if (clock.monoMs() < sentAtMs + request.leaseMs) break;
+      if (clock.monoMs() < sentAtMs + leaseMs) break;
     }
     return jobs;
   } finally {
@@ -30,9 +32,11 @@ export async function claimForWorker(storage: StorageAdapter, request: ClaimRequ
 }
 
 /** Waits through an outage, because an expired lease would use a requeue of a job that has not run. */
-function release(storage: StorageAdapter, job: JobRecord, clock: Clock): void {
-  storage.release(job).catch((error: unknown) => {
+async function release(storage: StorageAdapter, job: JobRecord, clock: Clock): Promise<void> {
+  try {
+    await storage.release(job);
+  } catch (error) {
     if (hasCode(error, 'storage_unavailable') || hasCode(error, 'outcome_unknown'))
-      clock.setTimer(RETRY_MS, () => release(storage, job, clock));
-  });
+      clock.setTimer(RETRY_MS, () => void release(storage, job, clock));
+  }
 }

@@ -158,6 +158,14 @@ describe('After a stall', () => {
     expect(await f.record('j1')).toMatchObject({ state: 'done', releases: 1, requeues: 0, attempts: 0 });
   });
 
+  it('releases the waiting job before its lease expires if no renewal is answered', async () => {
+    f.storage.hang('extend');
+    await claim([0.6 * LEASE_MS, 0]);
+    f.clock.advance(0.3 * LEASE_MS);
+    await turns();
+    expect(await f.record('j1')).toMatchObject({ releases: 1, requeues: 0 });
+  });
+
   it('does not let a later claim overtake the waiting jobs', async () => {
     const answer = holdRenewals();
     await claim([LEASE_MS, 0]);

@@ -1,11 +1,8 @@
 import type { ExtendOutcome, StorageAdapter } from '@orchd/storage/core';
-import { StallWatch } from '@orchd/storage/internal';
+import { renewAfterStall, StallWatch } from '@orchd/storage/internal';
 import { nextTurn } from '../../real-timers.js';
 import type { Delivery, DeliveryHost } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
-
-/** Every start waits for a renewal, so one that an adapter never answers fails this long after a lease. */
-const PATIENCE_MS = 30_000;
 
 /** What the gate needs from the worker loop. */
 export interface GatedLoop extends Pick<DeliveryHost, 'abandon'> {
@@ -53,14 +50,10 @@ export class StartGate {
     // The other jobs of the claim or the batch arrive in the meantime.
     await nextTurn();
     const deliveries = [...this.#stale];
-    const leases = deliveries.map(({ job }) => ({ lease: job }));
+    const jobs = deliveries.map(({ job }) => job);
     const sentAtMs = clock.monoMs();
-    let cancelTimer!: () => void;
-    const outcomes = await new Promise<ExtendOutcome[]>((resolve, reject) => {
-      cancelTimer = clock.setTimer(leaseMs + PATIENCE_MS, () => reject(new Error('the storage has not answered')));
-      this.storage.extend(leases, leaseMs).then(resolve, reject);
-    }).catch(() => null);
-    cancelTimer();
+    const leftMs = deliveries.reduce((least, { leaseUntilMs }) => Math.min(least, leaseUntilMs - sentAtMs), leaseMs);
+    const outcomes = await renewAfterStall(this.storage, jobs, { leaseMs, leftMs, clock });
     for (const [i, delivery] of deliveries.entries()) {
       // A process that stalls during every renewal must still start the jobs whose leases are certain to last.
       delivery.mayStartUntilMs = Math.min(sentAtMs + leaseMs, clock.monoMs() + leaseMs / 2);

@@ -1,0 +1,27 @@
+import { setDeadline } from '../contract/deadline.js';
+import type { Clock, ExtendOutcome, Lease, StorageAdapter } from '../contract/index.js';
+
+/** If the leases may have expired already, a renewal has this long in addition to a lease. */
+const PATIENCE_MS = 30_000;
+
+/**
+ * Renews the leases of jobs that have not started (R8). Resolves with null if the storage fails or is late, and the caller then releases the
+ * jobs. It gives up while the leases still last, because an expiry would use a requeue.
+ *
+ * @param leftMs An estimate of how long the leases last. It decides only how long to wait.
+ */
+export function renewAfterStall(
+  storage: StorageAdapter,
+  leases: readonly Lease[],
+  { leaseMs, leftMs, clock }: { leaseMs: number; leftMs: number; clock: Clock },
+): Promise<ExtendOutcome[] | null> {
+  const waitMs = leftMs > 0 ? Math.min(leftMs, leaseMs) / 2 : leaseMs + PATIENCE_MS;
+  const requests = leases.map((lease) => ({ lease }));
+  let cancelDeadline: () => void;
+  return new Promise<ExtendOutcome[]>((resolve, reject) => {
+    cancelDeadline = setDeadline(waitMs, reject, { clock });
+    storage.extend(requests, leaseMs).then(resolve, reject);
+  })
+    .catch(() => null)
+    .finally(() => cancelDeadline());
+}
