@@ -68,7 +68,7 @@ export class DeliveryContext implements WorkflowContext {
   }
 
   [WHEN_LEASED](start: () => unknown): unknown {
-    return this.#port.whenLeased ? this.#port.whenLeased(start) : start();
+    return #port in this && this.#port.whenLeased ? this.#port.whenLeased(start) : start();
   }
 
   [ON_STEP_FAILED](listener: StepFailureListener): void {
