@@ -98,6 +98,8 @@ export class QueueService {
   readonly backlogRefresh: BacklogRefresh;
   /** @internal `RemoteWorkers` adds its maintenance here, so that `untilEmpty` can run the schedules of a process without a pool. */
   readonly scheduleRunners = new Set<ScheduleRunner>();
+  /** An application may also replace the method on the prototype. */
+  static readonly #ownGet: unknown = Reflect.get(this.prototype, 'get');
   readonly #log: NonNullable<QueueOptions['log']>;
   readonly #warnings: Warnings;
   readonly #jobs: JobFactory;
@@ -243,7 +245,7 @@ export class QueueService {
 
   /** @internal Whether the application has replaced `get`, in which case the API must not read payloads directly from the storage. */
   get overridesGet(): boolean {
-    return this.get !== QueueService.prototype.get;
+    return this.get !== QueueService.#ownGet;
   }
 
   /** @internal For the API, which must still list and delete a job whose key is missing. */

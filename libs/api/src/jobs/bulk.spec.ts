@@ -97,11 +97,14 @@ it('parses no payload above 1 MiB for an excerpt, and stops reading after 16 MiB
   expect(read).toHaveBeenCalledTimes(20);
 });
 
-it("takes an excerpt from an application's own get, which may hide a payload", async () => {
+it.each(['instance', 'prototype'])("takes an excerpt from an application's own get on the %s, which may hide a payload", async (owner) => {
   await queue.enqueue({ type: 'pay', id: 'p', payload: 'private' });
   const original = queue.get.bind(queue);
-  jest.spyOn(queue, 'get').mockImplementation(async (id) => ({ ...(await original(id))!, payload: 'hidden' }));
-  expect((await get<JobPageDto>('/jobs?type=pay&excerpt=true')).jobs).toMatchObject([{ excerpt: '"hidden"' }]);
+  const spy = jest.spyOn(owner === 'instance' ? queue : QueueService.prototype, 'get');
+  spy.mockImplementation(async (id) => ({ ...(await original(id))!, payload: 'hidden' }));
+  const { jobs } = await get<JobPageDto>('/jobs?type=pay&excerpt=true');
+  spy.mockRestore();
+  expect(jobs).toMatchObject([{ excerpt: '"hidden"' }]);
 });
 
 it('does not count results against the payloads of a page', async () => {
