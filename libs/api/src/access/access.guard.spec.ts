@@ -1,5 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { accessProblem } from './access.guard.js';
+import { secretProblem } from './caller.js';
 
 const TOKEN = 'not-a-word-of-any-language';
 
@@ -40,4 +41,14 @@ describe('a page from the service itself can make changes', () => {
     expect(ask({ origin, authorization: `Bearer ${TOKEN}` })).toBe('foreign_origin');
     expect(ask({ origin }, { tokens: [TOKEN] })).toBe('unauthorized');
   });
+});
+
+it('checks a token of any length without exhausting the stack', () => {
+  const long = 'x'.repeat(10_000_000);
+  expect([long.slice(-15), long.slice(-16), long, `${long} `].map((token) => secretProblem(token) === null)).toEqual([
+    false,
+    true,
+    true,
+    false,
+  ]);
 });

@@ -17,13 +17,17 @@ describe('environmentText', () => {
     expect(() => withBoth(name, '/nowhere/secret')).toThrow(`cannot be combined with ${name}`);
   });
 
-  it('rejects a file that is far too large for a secret', () => {
+  it('reads a file with as many tokens as a service can use, and rejects one that is far too large', () => {
     const directory = mkdtempSync(join(tmpdir(), 'orchd-secret-'));
     const file = join(directory, 'token');
     writeFileSync(file, 'x');
-    truncateSync(file, 200_000_000);
+    const read = (bytes: number) => {
+      truncateSync(file, bytes);
+      return environmentText({ ORCHD_API_TOKEN_FILE: file }, 'ORCHD_API_TOKEN', true);
+    };
     try {
-      expect(() => environmentText({ ORCHD_API_TOKEN_FILE: file }, 'ORCHD_API_TOKEN', true)).toThrow(/ORCHD_API_TOKEN_FILE.*4 MiB/);
+      expect(read(10_000_000)?.length).toBe(10_000_000);
+      expect(() => read(200_000_000)).toThrow(/ORCHD_API_TOKEN_FILE.* 64 MiB/);
     } finally {
       rmSync(directory, { recursive: true });
     }

@@ -239,7 +239,7 @@ function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
   return match === undefined ? undefined : env[match];
 }
 
-const MAX_SECRET_MIB = 4;
+const MAX_SECRET_MIB = 64;
 
 /** Errors omit the path, because it may be the secret itself, put in the wrong variable. */
 function readSecretFile(file: string, variable: string): string {
