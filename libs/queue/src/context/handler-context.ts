@@ -67,8 +67,9 @@ export class DeliveryContext implements WorkflowContext {
     return #port in this;
   }
 
-  [WHEN_LEASED](start: () => unknown): unknown {
-    return #port in this && this.#port.whenLeased ? this.#port.whenLeased(start) : start();
+  [WHEN_LEASED](start: () => unknown, type?: string): unknown {
+    const isOwn = #port in this && (type === undefined || type === this.#job.type);
+    return isOwn && this.#port.whenLeased ? this.#port.whenLeased(start) : start();
   }
 
   [ON_STEP_FAILED](listener: StepFailureListener): void {

@@ -75,7 +75,7 @@ export class HandlerRegistry {
     else checkObject(type, target, runIn);
     if (!inModule && options.cancelOnFailure && !options.onCancel)
       throw new InvalidArgumentError('cancelOnFailure', `of '${type}' requires onCancel`);
-    const registered = { type, target: inModule ? target : withSchemas(target, options), runIn, options, batchHandler };
+    const registered = { type, target: inModule ? target : withSchemas(target, options, type), runIn, options, batchHandler };
     this.#handlers.set(type, registered);
     for (const listener of this.#listeners) listener(registered);
   }

@@ -22,8 +22,12 @@ const UNSTABLE =
 /** The options of the handlers whose payload schema has been run twice in this thread. */
 const compared = new WeakSet<HandlerOptions>();
 
-/** Wraps a handler so that its payload and its result pass through their schemas. A handler without schemas is returned as it is. */
-export function withSchemas(handler: Handler, options: HandlerOptions): Handler {
+/**
+ * Wraps a handler so that its payload and its result pass through their schemas. A handler without schemas is returned as it is.
+ *
+ * @param type See {@link whenLeased}.
+ */
+export function withSchemas(handler: Handler, options: HandlerOptions, type?: string): Handler {
   const { payload, result } = options;
   if (!payload && !result) return handler;
   return {
@@ -37,7 +41,8 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
         // Awaiting a synchronous schema would let the next job overtake this one.
         if (!(typeof outcome === 'boolean' ? outcome : await outcome)) ctx[WARN_ONCE]?.('unstable schema', UNSTABLE);
       }
-      if (!result || job.cleanUp) return whenLeased(ctx, () => handler.handle(valid, ctx));
+      const start = (): unknown => whenLeased(ctx, () => handler.handle(valid, ctx), type);
+      if (!result || job.cleanUp) return start();
       const outputOf = async (returned: unknown): Promise<unknown> => (await validate(result, returned, 'result', discard)).value;
       const { complete } = ctx;
       let isCompleted = false;
@@ -45,21 +50,23 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
         await complete!({ ...completion, result: await outputOf(completion.result) });
         isCompleted = true;
       };
-      const returned = await lastValue(
-        whenLeased(ctx, () => handler.handle(valid, ctx)),
-        ctx,
-      );
+      const returned = await lastValue(start(), ctx);
       return isCompleted ? returned : outputOf(returned);
     },
   };
 }
 
-/** Use this to call a handler after an `await`, during which other handlers may have blocked the process for longer than the lease (R8). */
+/**
+ * Use this to call a handler after an `await`, during which other handlers may have blocked the process for longer than the lease (R8).
+ *
+ * @param type The handler's type, if the handler of another type can delegate to it. That one has done work, so its job must not be released.
+ */
 export function whenLeased(
-  ctx: JobContext & { [IS_DELIVERY]?: boolean; [WHEN_LEASED]?(start: () => unknown): unknown },
+  ctx: JobContext & { [IS_DELIVERY]?: boolean; [WHEN_LEASED]?(start: () => unknown, type?: string): unknown },
   start: () => unknown,
+  type?: string,
 ): unknown {
-  return ctx?.[IS_DELIVERY] === true ? ctx[WHEN_LEASED]!(start) : start();
+  return ctx?.[IS_DELIVERY] === true ? ctx[WHEN_LEASED]!(start, type) : start();
 }
 
 /** Returns undefined if middleware has made the payload a value that cannot be copied. */

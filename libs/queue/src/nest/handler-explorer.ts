@@ -119,7 +119,7 @@ export class HandlerExplorer implements OnModuleInit {
   /** Wraps a handler with request-scoped dependencies. Each job gets its own instances, and `REQUEST` is the job. */
   #perJob(provider: Provider, { type, method = 'handle' }: JobHandlerMetadata, { batch }: JobHandlerOptions): Handler {
     if (batch) throw new InvalidArgumentError('batch', `of '${type}' needs a singleton provider, because a batch is not one request`);
-    return { handle: async (job, ctx) => this.#resolve(provider, job).then((own) => whenLeased(ctx, () => own[method]!(job, ctx))) };
+    return { handle: async (job, ctx) => this.#resolve(provider, job).then((own) => whenLeased(ctx, () => own[method]!(job, ctx), type)) };
   }
 
   #resolve(provider: Provider, job: Job): Promise<HandlerProvider> {

@@ -1,6 +1,8 @@
 import { setDeadline } from '../contract/deadline.js';
 import type { Clock, ExtendOutcome, Lease, StorageAdapter } from '../contract/index.js';
 
+/** A healthy storage must have time to answer, or a job that stalls in every delivery would be released forever. */
+const MIN_WAIT_MS = 1000;
 /** If the leases may have expired already, a renewal has this long in addition to a lease. */
 const PATIENCE_MS = 30_000;
 
@@ -15,7 +17,7 @@ export function renewAfterStall(
   leases: readonly Lease[],
   { leaseMs, leftMs, clock }: { leaseMs: number; leftMs: number; clock: Clock },
 ): Promise<ExtendOutcome[] | null> {
-  const waitMs = leftMs > 0 ? Math.min(leftMs, leaseMs) / 2 : leaseMs + PATIENCE_MS;
+  const waitMs = leftMs > 0 ? Math.max(Math.min(leftMs, leaseMs) / 2, MIN_WAIT_MS) : leaseMs + PATIENCE_MS;
   const requests = leases.map((lease) => ({ lease }));
   let cancelDeadline: () => void;
   return new Promise<ExtendOutcome[]>((resolve, reject) => {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { z } from 'zod';
-import type { HandlerOptions } from '../../handler/handler.js';
+import type { Handler, HandlerOptions } from '../../handler/handler.js';
 import type { JobMiddlewareFunction } from '../../middleware/middleware.js';
 import { latch } from '../durable/workflow.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
@@ -164,6 +164,28 @@ describe('After a stall', () => {
     f.clock.advance(0.3 * LEASE_MS);
     await turns();
     expect(await f.record('j1')).toMatchObject({ releases: 1, requeues: 0 });
+  });
+
+  it('waits for a healthy storage even if almost nothing is left of the lease', async () => {
+    const answer = holdRenewals();
+    await claim([LEASE_MS - 100, 0]);
+    f.clock.advance(500);
+    await turns();
+    answer();
+    expect(await f.inState('j1', 'done')).toMatchObject({ starts: 1, releases: 0 });
+  });
+
+  it('does not release a handler that has done work and then delegates to the handler of another type', async () => {
+    f.registry.register('inner', () => ran.push('inner'), { payload: z.unknown() });
+    f.registry.register('job', (job, ctx) => {
+      if (ran.push('charge') === 1) f.clock.stall(0.6 * LEASE_MS);
+      return (f.registry.get('inner')!.target as Handler).handle(job, ctx);
+    });
+    f.storage.fail('extend', DOWN);
+    const id = await f.enqueue('job');
+    f.pool.start();
+    await f.inState(id, 'done');
+    expect(ran).toEqual(['charge', 'inner']);
   });
 
   it('does not let a later claim overtake the waiting jobs', async () => {
