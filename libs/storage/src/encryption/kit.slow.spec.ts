@@ -8,7 +8,7 @@ import { byTier } from '../testing/tier.fixture.js';
 import { describeEncrypted } from './kit.fixture.js';
 
 // The wrapper is the same on every storage, so the short tier runs the kit only on memory.
-byTier({ short: describe.skip, full: describe })('with keys (needs the full tier)', () => {
+byTier({ short: describe.skip, full: describe })(`with keys${byTier({ short: ' (needs the full tier)', full: '' })}`, () => {
   describe('the WAL', () => describeEncrypted({ create: () => new WalFixture(), sample: new WalFixture().adapter, seeds: 0 }));
   describeRedis('Redis', () =>
     describeEncrypted(
