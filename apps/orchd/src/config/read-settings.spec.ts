@@ -309,6 +309,9 @@ describe('a secret in a file', () => {
     ]);
     expect(refused({ ORCHD_API_TOKEN_FILE: file('\n') })).toEqual(['ORCHD_API_TOKEN_FILE: names an empty file']);
     expect(refused({ ORCHD_API_TOKEN_FILE: file('hunter2') }).join()).toMatch(/^--api-token .*got a value that is not shown$/);
+    expect(refused({ ORCHD_API_TOKEN_FILE: file('x'.repeat(7 * 2 ** 20)) })).toEqual([
+      expect.stringMatching(/ORCHD_API_TOKEN.*at most 6 MiB/),
+    ]);
     expect(refused({ ORCHD_API_TOKEN_FILE: file('x'), ORCHD_API_TOKEN: 'a-token-of-a-variable' })).toEqual([
       'ORCHD_API_TOKEN_FILE: cannot be combined with ORCHD_API_TOKEN',
     ]);

@@ -165,6 +165,8 @@ export function optional(parse: SettingParser<number>): SettingParser<number | n
 /** A secret must be valid in an `Authorization` header (RFC 6750), so it never contains a colon. */
 const TOKEN = /^(?:([^:]*):([^:]*):)?([A-Za-z0-9._~+/-]+=*)$/;
 const MIN_SECRET_LENGTH = 16;
+/** A longer token means that the variable names the wrong file. A lower limit would reject tokens that released versions accept. */
+const MAX_SECRET_MIB = 6;
 
 /** Parses `[NAME:SCOPE+SCOPE:]TOKEN,...`. A line break also separates tokens, which suits a file. */
 export const tokens: SettingParser<readonly ApiToken[]> = (text) => {
@@ -183,5 +185,6 @@ function parseToken(text: string): ApiToken {
       'must list TOKEN or NAME:SCOPE+SCOPE:TOKEN, with tokens of 16 or more of the characters A-Z a-z 0-9 . _ ~ + / - and optional = padding',
     );
   }
+  if (token.length > MAX_SECRET_MIB * 2 ** 20) throw new BadSetting(`must list tokens of at most ${MAX_SECRET_MIB} MiB each`);
   return name === undefined ? token : { name, scopes: scopes.split('+') as Scope[], token };
 }

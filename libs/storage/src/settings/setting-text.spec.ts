@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { environmentText } from './setting-text.js';
 
 describe('environmentText', () => {
@@ -15,22 +12,6 @@ describe('environmentText', () => {
 
   it.each(['ORCHD_API_TOKEN', 'ORCHD_REDIS_KEY'])('rejects %s together with a file that does not exist', (name) => {
     expect(() => withBoth(name, '/nowhere/secret')).toThrow(`cannot be combined with ${name}`);
-  });
-
-  it('reads a file with as many tokens as a service can use, and rejects one that is far too large', () => {
-    const directory = mkdtempSync(join(tmpdir(), 'orchd-secret-'));
-    const file = join(directory, 'token');
-    writeFileSync(file, 'x');
-    const read = (bytes: number) => {
-      truncateSync(file, bytes);
-      return environmentText({ ORCHD_API_TOKEN_FILE: file }, 'ORCHD_API_TOKEN', true);
-    };
-    try {
-      expect(read(10_000_000)?.length).toBe(10_000_000);
-      expect(() => read(200_000_000)).toThrow(/ORCHD_API_TOKEN_FILE.* 64 MiB/);
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
   });
 
   it('finds a name with a byte order mark, and reads no unrelated variable', () => {

@@ -239,18 +239,15 @@ function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
   return match === undefined ? undefined : env[match];
 }
 
-const MAX_SECRET_MIB = 64;
-
 /** Errors omit the path, because it may be the secret itself, put in the wrong variable. */
 function readSecretFile(file: string, variable: string): string {
-  let text: string | undefined;
+  let text: string;
   try {
-    if (statSync(file).size <= MAX_SECRET_MIB * 2 ** 20) text = readFileSync(file, 'utf8');
+    text = readFileSync(file, 'utf8');
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new InvalidArgumentError(variable, `must name a file that can be read (${code})`);
   }
-  if (text === undefined) throw new InvalidArgumentError(variable, `must name a file of at most ${MAX_SECRET_MIB} MiB`);
   if (bareText(text) === '') throw new InvalidArgumentError(variable, 'names an empty file');
   return text;
 }
