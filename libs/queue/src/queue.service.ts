@@ -98,7 +98,7 @@ export class QueueService {
   readonly backlogRefresh: BacklogRefresh;
   /** @internal `RemoteWorkers` adds its maintenance here, so that `untilEmpty` can run the schedules of a process without a pool. */
   readonly scheduleRunners = new Set<ScheduleRunner>();
-  /** An application may also replace the method on the prototype. */
+  /** The original `get`, which is kept because an application may replace it on the prototype. */
   static readonly #ownGet: unknown = Reflect.get(this.prototype, 'get');
   readonly #log: NonNullable<QueueOptions['log']>;
   readonly #warnings: Warnings;

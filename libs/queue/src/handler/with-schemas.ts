@@ -59,7 +59,8 @@ export function withSchemas(handler: Handler, options: HandlerOptions, type?: st
 /**
  * Use this to call a handler after an `await`, during which other handlers may have blocked the process for longer than the lease (R8).
  *
- * @param type The handler's type, if the handler of another type can delegate to it. That one has done work, so its job must not be released.
+ * @param type The type that the handler is registered for. A job of another type skips the check, because its own handler has delegated to
+ * this one and may already have done work.
  */
 export function whenLeased(
   ctx: JobContext & { [IS_DELIVERY]?: boolean; [WHEN_LEASED]?(start: () => unknown, type?: string): unknown },

@@ -8,7 +8,7 @@ const PATIENCE_MS = 30_000;
 
 /**
  * Renews the leases of jobs that have not started (R8). Resolves with null if the storage fails or is late, and the caller then releases the
- * jobs. If enough of the leases is left, it gives up before they expire, because an expiry would use a requeue.
+ * jobs. It tries to give up before the leases expire, because an expiry would use a requeue.
  *
  * @param leftMs An estimate of how long the leases last. It decides only how long to wait.
  */
