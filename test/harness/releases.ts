@@ -24,6 +24,7 @@ const COMMITS = {
   '0.11.0': '63f830b',
   '0.12.0': '61e6d92',
   '0.13.0': 'f790800',
+  '1.0.0': '994fd2f',
 };
 const ROOT = join(import.meta.dirname, '../..');
 const ENTRY = `export * from './libs/queue/src/standalone/index.ts'; export { createStorage } from './libs/storage/src/storage.factory.ts';`;

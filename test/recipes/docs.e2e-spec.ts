@@ -2,7 +2,7 @@ import { describe, expect, it, jest } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describeWith } from '../harness/describe-with.js';
-import { historyUpTo, readReleasedFile, releasedFiles } from '../harness/releases.js';
+import { historyUpTo, LAST_RELEASE, readReleasedFile, releasedFiles, releasesFrom } from '../harness/releases.js';
 import { typeErrors } from '../harness/type-check.js';
 
 // These tests run the TypeScript compiler.
@@ -138,11 +138,11 @@ describe('the links between pages', () => {
   });
 
   // Messages, alerts and installed copies of the manual link to these anchors.
-  describeWith([historyUpTo('0.13.0')], 'from elsewhere', () => {
-    it('still lead to the sections of 0.13.0', () => {
-      const pages = releasedFiles('0.13.0', 'docs/guides', 'docs/operations', 'docs/storages');
+  describeWith([historyUpTo(LAST_RELEASE)], 'from elsewhere', () => {
+    it.each(releasesFrom('0.13.0'))('still lead to the sections of %s', (release) => {
+      const pages = releasedFiles(release, 'docs/guides', 'docs/operations', 'docs/storages');
       const lost = pages.flatMap((page) =>
-        headings(page, readReleasedFile('0.13.0', page)).flatMap((anchor) => (anchorsOf(page).includes(anchor) ? [] : `${page}#${anchor}`)),
+        headings(page, readReleasedFile(release, page)).flatMap((anchor) => (anchorsOf(page).includes(anchor) ? [] : `${page}#${anchor}`)),
       );
       expect(lost).toEqual([]);
     });
