@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path';
 import { commandLine } from './run.mjs';
 
 const UNPUBLISHED = /<!-- unpublished -->[^]*<!-- \/unpublished -->/;
+const STARTED_IN_A_CLONE = /^( {4}ORCHD_.* )npm start$/gm;
 const PUBLISHED = `It needs Node 20.19 or newer. In your project, run:
 
     npm install orchd   # Or: pnpm add orchd, yarn add orchd
@@ -28,7 +29,7 @@ try {
   if (paths.length !== 2) throw new Error('Usage: node scripts/registry-tarball.mjs TARBALL DIRECTORY');
   execFileSync('tar', ['-xzf', '-', '--strip-components=1'], { cwd, input: readFileSync(tarball) });
   edit('package.json', withoutAliases);
-  edit('README.md', (text) => text.replace(UNPUBLISHED, PUBLISHED));
+  edit('README.md', (text) => text.replace(UNPUBLISHED, PUBLISHED).replace(STARTED_IN_A_CLONE, '$1npx orchd'));
   rmSync(join(cwd, 'dist/names'), { recursive: true, force: true });
   mkdirSync(destination, { recursive: true });
   execFileSync(...commandLine('npm', ['pack', '--ignore-scripts', '--loglevel=warn', '--pack-destination', destination]), {

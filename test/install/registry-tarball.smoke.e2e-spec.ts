@@ -29,6 +29,7 @@ it("a registry's tarball has no file: path, and its README installs by name", as
   expect(await read('package.json')).toContain('fs-native-extensions');
   expect(await read('README.md')).toContain('npm install orchd ');
   expect(await read('README.md')).not.toMatch(/registry\s+yet|\.tgz/);
+  expect((await read('README.md')).match(/(?<=ORCHD_STORAGE=.*)np\w \w+$/gm)).toEqual(['npx orchd', 'npx orchd']);
 });
 
 it("a registry's tarball requires the address of the repository", () => expect(convert(undefined)).rejects.toThrow('needs "repository"'));
