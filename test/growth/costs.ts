@@ -165,6 +165,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['fleet.endings', NOTHING, ({ queue }) => queue.fleet.endings()],
   ['fleet.recentEndings', NOTHING, ({ queue }) => queue.fleet.recentEndings()],
   ['fleet.usualRuns', NOTHING, ({ queue }) => queue.fleet.usualRuns()],
+  ['fleet.departures', NOTHING, ({ queue }) => queue.fleet.departures()],
   ['fleet.activity', NOTHING, ({ queue }) => queue.fleet.activity()],
   ['fleet.activity, a week', NOTHING, ({ queue }) => queue.fleet.activity(undefined, { range: 'week' })],
 

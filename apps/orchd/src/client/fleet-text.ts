@@ -58,7 +58,9 @@ export function settingsWarnings(queues: readonly QueueSettingsDto[]): string[] 
 
 export function rateTable({ queues = [] }: ActivityDto): string {
   const rate = (perMinute: number | null): string => (perMinute === null ? UNKNOWN : count(perMinute));
-  const rows = queues.map(({ queue, arrivals_per_min: arrivals, completions_per_min: completions, empty_in_ms: emptyInMs }) => {
+  const rows = queues.map(({ queue, completions_per_min: completions, empty_in_ms: emptyInMs, ...rates }) => {
+    // A service up to version 1.0.0 has only the other estimate.
+    const { enqueued_per_min: arrivals = rates.arrivals_per_min } = rates;
     return [plain(queue), rate(arrivals), rate(completions), emptyInMs === null ? UNKNOWN : `about ${age(emptyInMs)}`];
   });
   return rows.length === 0 ? '' : table(['QUEUE', 'ARRIVING/MIN', 'FINISHING/MIN', 'EMPTY IN'], rows);

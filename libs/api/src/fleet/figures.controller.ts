@@ -4,7 +4,9 @@ import { LIMITS, StorageAdapter } from '@orchd/storage/core';
 import { randomUUID } from 'node:crypto';
 import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
+import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
+import { EnqueueRates } from '../monitoring/enqueue-rates.js';
 import { withPauses } from '../monitoring/failing-groups.js';
 import { withRecoveries } from '../monitoring/recoveries.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
@@ -23,6 +25,8 @@ const SAMPLE_MS = 30_000;
 export class FiguresController implements OnModuleInit, OnModuleDestroy {
   readonly #log = new Logger('figures');
   readonly #trend = new BacklogTrend();
+  readonly #enqueued = new EnqueueRates();
+  readonly #enqueueSample = new CostlyAnswer(this.#enqueued.sample.bind(this.#enqueued));
   readonly #process = randomUUID();
   #timer: NodeJS.Timeout | undefined;
 
@@ -78,6 +82,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   async activity(@Req() http: HttpRequest): Promise<ActivityDto> {
     const { queue, ...options } = readQuery(ActivityQueryDto, http);
     await this.#sampleQueues();
+    const enqueued = this.#enqueued.perMinute;
     const activity = await this.queue.fleet.activity(queue, options);
     const { from, done, died, longestWaitMs, known, types, finishedPerMinute, rateLimitedMs } = activity;
     return {
@@ -93,7 +98,13 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       p95_ms: activity.p95Ms,
       starts: activity.starts,
       known,
-      queues: this.#trend.rates(finishedPerMinute).filter((rates) => rates.queue === (queue ?? rates.queue)),
+      queues: this.#trend
+        .rates(finishedPerMinute, activity.workedMs, enqueued?.keys())
+        .filter((rates) => rates.queue === (queue ?? rates.queue))
+        .map((rates) => ({
+          ...rates,
+          enqueued_per_min: finishedPerMinute && enqueued && (enqueued.has(rates.queue) ? enqueued.get(rates.queue) : 0),
+        })),
       rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,
       types: types.map(({ type, runs, failed, p50Ms, p95Ms, p50MsByPeriod, meanMsByPeriod }) => ({
         type,
@@ -117,6 +128,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
         const at = Math.min(readyAt ?? Infinity, parkedAt ?? Infinity);
         if (!paused && at !== Infinity) this.queue.fleet.figures.waiting(queue, Date.now() - at);
       }
+      await this.#enqueueSample.get(undefined, this.storage, this.queue.fleet, queues, recent);
     } catch (error) {
       this.#log.debug(`cannot sample the queues: ${String(error)}`);
     }

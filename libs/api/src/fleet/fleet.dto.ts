@@ -112,6 +112,8 @@ export interface ProcessDto {
    * then known. The other fields are null, 0 or empty.
    */
   readonly unreadable?: true;
+  /** The job types that it claims. It is absent for a worker that uses `POST /work`, and if the list is too long. */
+  readonly types?: readonly string[];
 }
 
 /** The processes with workers, sorted by id. */
@@ -142,6 +144,7 @@ export function toProcessDto(process: FleetProcess): ProcessDto {
     storage_latency_ms: process.storageLatencyMs,
     encryption_key_ids: process.encryptionKeyIds,
     unreadable: process.isUnreadable,
+    types: process.types,
   };
 }
 

@@ -1,7 +1,7 @@
 import type { QueueDto } from '../queues/queue.dto.js';
 import type { QueueRatesDto } from './stats.dto.js';
 
-const MINUTE_MS = 60_000;
+export const MINUTE_MS = 60_000;
 /** A trend is measured over at least the first of these times and at most the second. */
 const WINDOW_MS = { min: 10_000, max: 2 * MINUTE_MS } as const;
 const SAMPLE_EVERY_MS = 2000;
@@ -14,7 +14,7 @@ interface Sample {
 }
 
 /**
- * Estimates how fast jobs arrive, from how the backlog of each queue changes. Counting enqueues would miss those from SQL, and would make
+ * Estimates how fast jobs become due, from how the backlog of each queue changes. Counting enqueues would miss those from SQL, and would make
  * every producer write figures.
  */
 export class BacklogTrend {
@@ -32,12 +32,17 @@ export class BacklogTrend {
     if (atMs - (this.#samples.at(-1)?.atMs ?? -Infinity) >= SAMPLE_EVERY_MS) this.#samples.push(this.#latest);
   }
 
-  /** @param finishedPerMinute by queue, or null if it is unknown */
-  rates(finishedPerMinute: ReadonlyMap<string, number> | null): QueueRatesDto[] {
+  /**
+   * @param finishedPerMinute by queue, or null if it is unknown
+   * @param workedMs limits the growth to the period of those rates, or returning workers would look like arrivals
+   * @param otherQueues are listed too
+   */
+  rates(finishedPerMinute: ReadonlyMap<string, number> | null, workedMs = Infinity, otherQueues: Iterable<string> = []): QueueRatesDto[] {
     const paused = new Set(this.#queues.filter((queue) => queue.paused).map(({ queue }) => queue));
-    const names = new Set([...this.#queues.map(({ queue }) => queue), ...(finishedPerMinute?.keys() ?? [])]);
+    const names = new Set([...this.#queues.map(({ queue }) => queue), ...(finishedPerMinute?.keys() ?? []), ...otherQueues]);
+    const first = this.#samples.find(({ atMs }) => this.nowMs() - atMs <= workedMs);
     return [...names].sort().map((queue) => {
-      const growth = this.#growthPerMinute(queue);
+      const growth = this.#growthPerMinute(queue, first);
       const finished = finishedPerMinute && (finishedPerMinute.get(queue) ?? 0);
       const backlog = this.#latest?.backlogs.get(queue) ?? 0;
       const isShrinking = growth !== null && growth < 0 && backlog > 0 && !paused.has(queue);
@@ -50,15 +55,15 @@ export class BacklogTrend {
     });
   }
 
-  #growthPerMinute(queue: string): number | null {
-    const [first, last] = [this.#samples[0], this.#latest];
+  #growthPerMinute(queue: string, first: Sample | undefined): number | null {
+    const last = this.#latest;
     if (first === undefined || last === null || last.atMs - first.atMs < WINDOW_MS.min) return null;
     return (((last.backlogs.get(queue) ?? 0) - (first.backlogs.get(queue) ?? 0)) / (last.atMs - first.atMs)) * MINUTE_MS;
   }
 }
 
 /** If the backlog shrank much faster than jobs finished, jobs were deleted or the pace has just changed, and the sum says nothing. */
-function arrivals(finished: number, growth: number): number | null {
+export function arrivals(finished: number, growth: number): number | null {
   return -growth > finished * (1 + TOLERANCE) ? null : rounded(Math.max(0, finished + growth));
 }
 

@@ -274,12 +274,14 @@ export interface ErrorsDto {
 /** How fast a queue's jobs arrive and finish. Each figure is an estimate over the last one or two minutes, and null if it is unknown. */
 export interface QueueRatesDto {
   readonly queue: string;
-  /** It is unknown until the responding process has watched the queue for 10 seconds. */
+  /** Completions plus the growth of the jobs that are due. It is unknown until the responding process has watched for 10 seconds. */
   readonly arrivals_per_min: Float | null;
   /** Jobs that were done or died. */
   readonly completions_per_min: Float | null;
   /** When no job will be waiting, if the trend continues. It is null unless the backlog is shrinking. */
   readonly empty_in_ms: number | null;
+  /** New jobs, including those that are still running or delayed. Versions up to 1.0.0 do not send it. */
+  readonly enqueued_per_min?: Float | null;
 }
 
 /** How long rate limits of other services made a queue's jobs wait in the range. */

@@ -14,6 +14,7 @@ import type { LongRange, Period } from './history-records.js';
 import { recentRuns, type RecentRuns } from './recent-runs.js';
 import { droppedJobs, type DroppedJobs } from './dropped-jobs.js';
 import { countEndings, recentEndings, type Endings, type RecentEndings } from './endings.js';
+import { countDepartures, finishingRates, type RecentDepartures } from './rates.js';
 import { KINDS, readRecords } from './records.js';
 import { usualRuns, type UsualRuns } from './usual-runs.js';
 
@@ -65,8 +66,10 @@ export interface FleetActivity {
   readonly starts?: number[];
   /** Sorted by their number of runs, highest first. */
   readonly types: TypeFigures[];
-  /** How many jobs of each queue were done or died per minute, since the start of the previous minute. It is null if that is unknown. */
+  /** How many jobs of each queue were done or died per minute, since the previous minute or the workers started. It is null if unknown. */
   readonly finishedPerMinute: ReadonlyMap<string, number> | null;
+  /** @internal How long ago the workers started, if that has shortened the period of `finishedPerMinute`. */
+  readonly workedMs?: number;
   /** The sum of the waits that handlers requested with `RateLimited`, by queue. Waits that overlap are all counted. */
   readonly rateLimitedMs?: ReadonlyMap<string, number>;
 }
@@ -108,8 +111,16 @@ export class ActivityReader {
     const isOfQueue = (row: FigureRow): boolean => queue === undefined || row.queue === queue;
     return {
       ...summarize(parts, now, range, (row) => isOfQueue(row) && (type === undefined || row.type === type)),
-      finishedPerMinute: finishedPerMinute(recent, now, isOfQueue),
+      ...finishingRates(recent, now, queue),
     };
+  }
+
+  /** This runs in the background of every service, so it reads two minutes instead of keeping the whole hour. */
+  async departures(): Promise<RecentDepartures> {
+    const minute = Math.floor(this.clock.wallMs() / MINUTE_MS);
+    const records = await readRecords<FigurePart>(this.storage, KINDS.figures, namePrefix(minute - 1));
+    const parts = [...new Map([...records.map(({ name, value }) => [name, value] as const), ...this.own.latest()]).values()].filter(isPart);
+    return { minute, since: (first) => countDepartures(parts, first, minute) };
   }
 
   async droppedJobs(): Promise<DroppedJobs[]> {
@@ -235,16 +246,6 @@ function summarize(
     types: types.sort((a, b) => b.runs - a.runs),
     rateLimitedMs,
   };
-}
-
-function finishedPerMinute(parts: readonly FigurePart[], now: number, isWanted: RowFilter): Map<string, number> | null {
-  const current = Math.floor(now / MINUTE_MS);
-  if (!parts.some(({ minute, hasWorkers }) => minute === current - 1 && hasWorkers)) return null;
-  const rows = parts.filter(({ minute }) => Math.abs(minute - current) <= 1).flatMap((part) => part.rows.filter(isWanted));
-  const finished = new Map<string, number>();
-  for (const { queue, done, died } of rows) finished.set(queue, (finished.get(queue) ?? 0) + done + died);
-  const minutes = 1 + (now % MINUTE_MS) / MINUTE_MS;
-  return new Map(Array.from(finished, ([queue, jobs]) => [queue, jobs / minutes]));
 }
 
 function typeFigures(sum: FigureRow): TypeFigures {

@@ -56,6 +56,8 @@ export interface FigurePart {
   readonly hasWorkers: boolean;
   /** How many processes started their workers. Versions up to 0.6.0 do not write it. */
   readonly starts?: number;
+  /** When the workers appeared, if the process had none in the minute before. Versions up to 1.0.0 do not write it. */
+  readonly startedAt?: number;
   readonly rows: readonly FigureRow[];
 }
 
@@ -64,6 +66,7 @@ interface Minute {
   readonly rows: Map<string, Map<string, FigureRow>>;
   hasWorkers: boolean;
   starts?: number;
+  startedAt?: number;
   isChanged: boolean;
 }
 
@@ -80,6 +83,7 @@ export class FigureRecorder {
   #cancelTimer: (() => void) | null = null;
   #storing = Promise.resolve();
   #isClosed = false;
+  #lastWorkedMinute = -Infinity;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -150,10 +154,11 @@ export class FigureRecorder {
   }
 
   /** Records that this process has workers in the current minute, even if they have nothing to do. */
-  markPresent(): void {
-    const current = this.#current();
+  markPresent(current: Minute = this.#current()): void {
     if (current.hasWorkers) return;
     current.hasWorkers = true;
+    if (current.minute > this.#lastWorkedMinute + 1) current.startedAt = this.clock.wallMs();
+    this.#lastWorkedMinute = current.minute;
     this.#markChanged(current);
   }
 
@@ -182,7 +187,7 @@ export class FigureRecorder {
 
   #rowOf({ queue, type }: Kind): FigureRow {
     const current = this.#current();
-    if (type !== '') current.hasWorkers = true;
+    if (type !== '') this.markPresent(current);
     this.#markChanged(current);
     let ofQueue = current.rows.get(queue);
     if (ofQueue === undefined) current.rows.set(queue, (ofQueue = new Map<string, FigureRow>()));
@@ -230,11 +235,17 @@ export class FigureRecorder {
     await Promise.all(Array.from(this.#minutes.values(), storeMinute));
   }
 
-  #partsOf({ minute, rows, hasWorkers, starts }: Minute): [name: string, part: FigurePart][] {
+  #partsOf({ minute, rows, hasWorkers, starts, startedAt }: Minute): [name: string, part: FigurePart][] {
     const all = Array.from(rows.values(), (ofQueue) => [...ofQueue.values()]).flat();
     return Array.from({ length: Math.max(1, Math.ceil(all.length / ROWS_PER_RECORD)) }, (_, i) => [
       `${namePrefix(minute)}.${this.#writer}.${i}`,
-      { minute, hasWorkers, starts: i === 0 ? starts : undefined, rows: all.slice(i * ROWS_PER_RECORD, (i + 1) * ROWS_PER_RECORD) },
+      {
+        minute,
+        hasWorkers,
+        startedAt,
+        starts: i === 0 ? starts : undefined,
+        rows: all.slice(i * ROWS_PER_RECORD, (i + 1) * ROWS_PER_RECORD),
+      },
     ]);
   }
 }

@@ -5,6 +5,7 @@ import { ActivityReader, type ActivityOptions, type FleetActivity } from './acti
 import type { FigureRecorder } from './figure-recorder.js';
 import type { DroppedJobs } from './dropped-jobs.js';
 import type { Endings, RecentEndings } from './endings.js';
+import type { RecentDepartures } from './rates.js';
 import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
 import type { RecentRuns } from './recent-runs.js';
@@ -85,6 +86,11 @@ export class Fleet {
   /** Resolves with the figures of the last hour, day or week for one queue, or for all queues combined. They are at most 10 seconds old. */
   activity(queue?: string, options?: ActivityOptions): Promise<FleetActivity> {
     return this.#activity.read(queue, options ?? {});
+  }
+
+  /** @internal For the API, which estimates how fast jobs are enqueued. */
+  departures(): Promise<RecentDepartures> {
+    return this.#activity.departures();
   }
 
   /** @internal For the API, which reports the types that are failing. */
