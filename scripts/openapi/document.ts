@@ -22,7 +22,9 @@ export function generateDocument(root: string): object {
       version,
       license: { name: 'MIT', url: 'https://spdx.org/licenses/MIT.html' },
     },
-    security: [{}, { token: [] }],
+    servers: [{ url: 'http://localhost:8080' }],
+    // Postman uses only the first entry.
+    security: [{ token: [] }, {}],
     paths: { ...paths, ...PROBE_PATHS },
     components: {
       securitySchemes: {

@@ -4,6 +4,7 @@ import type ts from 'typescript';
 import { TAG } from '../../libs/api/src/http/api-controller.js';
 import { KEY_HEADER } from '../../libs/api/src/jobs/job-headers.js';
 import { operationOf, type OperationOptions } from '../../libs/api/src/http/operation.js';
+import { exampleOf } from './examples.js';
 import { ref, type OpenApiSchema, type Schemas } from './schemas.js';
 import type { Sources } from './sources.js';
 
@@ -58,15 +59,14 @@ function describeRoute(route: Route, sources: Sources, schemas: Schemas): object
   if (deprecation !== undefined) details.push(deprecation);
   const inPath = [...route.path.matchAll(/{(\w+)}/g)].map(([, name]) => ({ name, in: 'path', required: true, ...PATH_PARAMETERS[name!] }));
   const inQuery = query ? queryParameters(schemas.object(sources.type(query.name))) : [];
+  const bodySchema = anyBody ? {} : body && orBatch(schemas.of(sources.type(body.name)), route.operation);
   return {
     operationId: id,
     summary,
     description: details.join(' ') || undefined,
     deprecated: deprecation !== undefined || undefined,
     parameters: [...inPath, ...inQuery, ...(idempotencyKey ? [KEY_PARAMETER] : [])],
-    requestBody: anyBody
-      ? { required: false, content: content({}) }
-      : body && { required: true, content: content(orBatch(schemas.of(sources.type(body.name)), route.operation)) },
+    requestBody: bodySchema && { required: !anyBody, content: { 'application/json': { schema: bodySchema, example: exampleOf(id) } } },
     responses: responses(route, route.operation.contentType ? { type: 'string' } : schemas.of(sources.resultOf(route.member))),
   };
 }

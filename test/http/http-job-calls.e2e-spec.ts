@@ -274,9 +274,12 @@ describe('the probes and the OpenAPI document', () => {
     expect(body).not.toHaveProperty('components.schemas.JobRequest.required');
   });
 
-  it('/openapi.json equals the document in docs, and describes every route', async () => {
+  it('/openapi.json equals the document in docs without its server, and describes every route', async () => {
     const { body } = await service.call<{ paths: Record<string, object> }>('GET', '/openapi.json');
-    expect(body).toEqual(JSON.parse(readFileSync(join(ROOT, 'docs/openapi.json'), 'utf8')));
+    expect({ servers: [{ url: 'http://localhost:8080' }], ...body }).toEqual(
+      JSON.parse(readFileSync(join(ROOT, 'docs/openapi.json'), 'utf8')),
+    );
+    expect(body).not.toHaveProperty('servers');
     const calls = Object.entries(body.paths).flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
     expect(calls.sort()).toEqual([
       'delete /jobs/{id}',

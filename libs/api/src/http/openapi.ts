@@ -16,7 +16,8 @@ let document: OpenApi | undefined;
 
 /** Returns the service's OpenAPI document, which `npm run openapi` generates from the controllers and DTOs. */
 export function openApiDocument(): OpenApi {
-  document ??= JSON.parse(readFileSync(OPENAPI_FILE, 'utf8')) as OpenApi;
+  // Only the file needs a server's address. A served document is relative to its own URL.
+  document ??= { ...JSON.parse(readFileSync(OPENAPI_FILE, 'utf8')), servers: undefined } as OpenApi;
   return document;
 }
 
