@@ -42,6 +42,10 @@ function expectFigures(series: Record<string, string>, figures: Record<string, n
     eval_time: '10m',
     exp_samples: value === null ? [] : [{ labels: '{}', value }],
   }));
+  expectQueries(series, checks);
+}
+
+function expectQueries(series: Record<string, string>, checks: readonly object[]): void {
   const input = Object.entries(series).map(([name, values]) => ({ series: name, values }));
   const folder = mkdtempSync(join(tmpdir(), 'orchd-charts-'));
   const file = join(folder, 'test.yaml');
@@ -84,6 +88,25 @@ describeWith([command('promtool')], 'the bundled Prometheus configuration', () =
     expect(promtool('test', 'rules', 'test/alerts.test.yaml')).toBe('');
   });
 
+  it('gives autoscalers a query that counts each job once, is 0 for an idle queue, and is empty in an outage', () => {
+    const [expr] = /sum\(max by \(state\).*/.exec(read('docs/operations/monitoring.md'))!;
+    const series: Record<string, string> = {};
+    for (const instance of ['a', 'b']) {
+      series[`orchd_jobs{instance="${instance}"}`] = '7 0 stale';
+      series[`orchd_queue_jobs{instance="${instance}",queue="mail",state="ready"}`] = '5 stale';
+      series[`orchd_queue_jobs{instance="${instance}",queue="mail",state="active"}`] = '2 stale';
+    }
+    const results = [[{ value: 7 }], [{ value: 0 }], []];
+    expectQueries(
+      series,
+      results.map((samples, minute) => ({
+        expr,
+        eval_time: `${minute}m`,
+        exp_samples: samples.map((sample) => ({ ...sample, labels: '{}' })),
+      })),
+    );
+  });
+
   it('uses only valid PromQL in its charts', () => {
     const folder = mkdtempSync(join(tmpdir(), 'orchd-charts-'));
     const rules = charts.map((expr, i) => ({ record: `chart_${i}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
@@ -103,6 +126,16 @@ describeWith([command('promtool')], 'the Grafana dashboard', () => {
   it('shows a missing figure neither as good nor as bad', () => {
     const neutral = { type: 'special', options: { match: 'null', result: { color: 'transparent' } } };
     for (const { fieldConfig } of stats) expect(fieldConfig.defaults.mappings).toMatchObject([neutral]);
+  });
+
+  it('shows the failures of steps that have their own attempts', () => {
+    const queries = panels.find(({ title }) => title.startsWith('Failures'))!.targets.map(({ expr }) => expr);
+    const expr = queries
+      .join(' or ')
+      .replace(/\$(storage|instance)/g, '.*')
+      .replaceAll('$__rate_interval', '2m');
+    const samples = [{ labels: '{type="order"}', value: 1 }];
+    expectQueries({ 'orchd_step_failures_total{type="order"}': '0+60x10' }, [{ expr, eval_time: '10m', exp_samples: samples }]);
   });
 
   it('shows zero when a problem is solved', () => {
