@@ -321,6 +321,30 @@ it('retries an enqueue with the same idempotency key, and sends the login of the
   expect(seen).toEqual([[expect.any(String), `Basic ${btoa('me:p@ss')}`], seen[0]]);
 });
 
+it('fits the list of jobs to a terminal, and keeps one line per job in a pipe', async () => {
+  const service = await orchd.start();
+  const job = { id: 'order-4711', type: 'simulated', delay_ms: 3_600_000, meta: { note: 'x'.repeat(200) } };
+  await service.post('/jobs', job);
+  const list = async (script: string) => (await inShell(script, ['jobs', 'list'], { ORCHD_URL: service.url })).stdout.trimEnd().split('\n');
+  const lines = await list('script -qec "stty cols 80; $0 $*" /dev/null');
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  expect(lines.join('\n')).toMatch(/^order-4711 +delayed.*^ {2}meta: note=x/ms);
+  expect(await list('"$0" "$@"')).toEqual([expect.stringMatching(/META +LAST ERROR$/), expect.stringContaining('note=x')]);
+});
+
+it.each([
+  [['help'], /^Usage: orchd \[options].*--port.*\nExamples:(\n {2}orchd [^\n]+){3}\n$/s],
+  [['help', 'jobs', 'list'], /^Usage: orchd jobs list/],
+  [['help', 'pause', '--', 'mail'], /^Usage: orchd pause/],
+])('%j only prints the help', async (flags, text) => {
+  const ran = await withStub((_, response) => response.writeHead(400).end(), flags);
+  expect(ran).toEqual({ code: 0, stdout: expect.stringMatching(text), stderr: '' });
+});
+
+it('mentions --handlers for a type that has no handler', async () => {
+  expect((await speaker(await orchd.shared(), {})('enqueue', 'hello')).stderr).toMatch(/--remote-types.*--handlers/);
+});
+
 it('asks before --all on a terminal, unless --yes is given', async () => {
   const service = await orchd.start();
   const addJob = () => service.call('POST', '/jobs', { json: { type: 'simulated', delay_ms: 3_600_000 } });

@@ -3,7 +3,9 @@ import { onTerminationSignal } from './life-cycle/signals.js';
 // A closed pipe must not crash the process. Commands report lost output through their exit code.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
-const argv = process.argv.slice(2);
+const words = process.argv.slice(2);
+// Flags are dropped after `help`, because one could take `--help` for its value and let the command run.
+const argv = words[0] === 'help' ? [...words.filter((word) => !/^(-|help$)/.test(word)), '--help'] : words;
 if (argv[0] === undefined || argv[0].startsWith('-')) {
   // The handler is installed before anything is loaded, so that a signal during start-up exits with code 0.
   onTerminationSignal();

@@ -1,4 +1,4 @@
-import { age, firstLine, plain, table } from './text.js';
+import { age, firstLine, fittedTable, plain, table } from './text.js';
 
 describe('terminal text', () => {
   it('escapes characters that would control the terminal', () => {
@@ -9,6 +9,15 @@ describe('terminal text', () => {
   it('shows the first line of an error, truncated to the available width', () => {
     expect(firstLine('\n550 no such user\n  at Smtp.send', 60)).toBe('550 no such user');
     expect(firstLine('x'.repeat(61), 60)).toHaveLength(60);
+  });
+
+  it.each([
+    [24, 'ID    STATE  ERROR\njob1  dead   no such box\njob2  done   -\n'],
+    [18, 'ID    STATE\njob1  dead\n  error: no such …\njob2  done\n'],
+    [10, 'ID\njob1\n  state: …\n  error: …\njob2\n  state: …\n'],
+  ])('fits a table to %i columns', (width, text) => {
+    const rows = ['job1,dead,no such box', 'job2,done,-'].map((row) => row.split(','));
+    expect(fittedTable(['ID', 'STATE', 'ERROR'], rows, width)).toBe(text);
   });
 
   it.each([

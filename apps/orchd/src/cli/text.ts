@@ -55,3 +55,15 @@ export function table(head: readonly string[], rows: readonly (readonly (string 
     row.map((cell, column) => (isNumber[column] ? cell.padStart(widths[column]!) : cell.padEnd(widths[column]!))).join('  ');
   return cells.map((row) => `${line(row).trimEnd()}\n`).join('');
 }
+
+/** Moves the columns that exceed `width` to lines below their row. The first column is never shortened, so that it can be copied. */
+export function fittedTable(head: readonly string[], rows: readonly (readonly string[])[], width: number): string {
+  for (let kept = head.length; ; kept--) {
+    const [titles = [], ...cells] = [head, ...rows].map((row) => row.slice(0, kept));
+    const [top, ...lines] = table(titles, cells).split(/(?<=\n)/);
+    if (kept > 1 && [top!, ...lines].some((line) => line.length > width + 1)) continue;
+    const below = (cell: string, i: number): string =>
+      i < kept || /^-?$/.test(cell) ? '' : `  ${firstLine(`${head[i]!.toLowerCase()}: ${cell}`, width - 2)}\n`;
+    return top! + rows.map((row, i) => lines[i]! + row.map(below).join('')).join('');
+  }
+}

@@ -127,7 +127,9 @@ async function list({ flags, service, answer }: ClientContext<{ state?: string; 
   const { state, oldest } = flags;
   const order = oldest ? 'oldest' : FINAL_STATES.includes(state ?? '') ? 'ended' : 'newest';
   const jobs = await listJobs(service, { ...filter, state, order, excerpt: flags.excerpt && 'true' }, limit);
-  answer(jobs, () => (jobs.length === 0 ? 'No jobs match.\n' : jobTable(jobs)));
+  answer(jobs, () =>
+    jobs.length === 0 ? 'No jobs match.\n' : jobTable(jobs, process.stdout.isTTY ? process.stdout.columns || 80 : Infinity),
+  );
 }
 
 async function show({ service, answer, isJson }: ClientContext, id: string): Promise<void> {

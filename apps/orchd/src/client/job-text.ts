@@ -1,7 +1,7 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, RepairDto, TimelineDto } from '@orchd/api';
 import { maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/display';
 import { bareText } from '@orchd/storage/settings';
-import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
+import { age, count, firstLine, fittedTable, metaPairs, plain } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
 
 const ERROR_WIDTH = 60;
@@ -31,7 +31,7 @@ const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobD
   ['PAYLOAD', ({ excerpt }) => excerpt && firstLine(excerpt, DATA_WIDTH)],
 ];
 
-export function jobTable(jobs: readonly ListedJobDto[]): string {
+export function jobTable(jobs: readonly ListedJobDto[], width = Infinity): string {
   const now = Date.now();
   const columns = OPTIONAL_COLUMNS.filter(([, cell]) => jobs.some((job) => cell(job) !== undefined));
   const rows = jobs.map((job) => [
@@ -44,7 +44,7 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
     ...columns.map(([, cell]) => cell(job) ?? '-'),
     firstLine(job.failure?.message ?? job.retrying?.error ?? job.error?.message ?? '', ERROR_WIDTH),
   ]);
-  return table(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', ...columns.map(([head]) => head), 'LAST ERROR'], rows);
+  return fittedTable(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', ...columns.map(([head]) => head), 'LAST ERROR'], rows, width);
 }
 
 /** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */

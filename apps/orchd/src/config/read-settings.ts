@@ -47,7 +47,12 @@ Exit codes of the service:
   65  the write-ahead log is damaged
   74  the storage failed or is not writable
   75  the data directory is locked, or the port is in use
-  78  a setting is invalid, or the jobs were moved to another storage`;
+  78  a setting is invalid, or the jobs were moved to another storage
+
+Examples:
+  orchd --handlers ./handlers               start the service with your handlers
+  orchd enqueue simulated '{"work_ms":20}'  add a job of a built-in type
+  orchd top                                 watch jobs, queues and problems`;
 
 /** Adds one flag per setting. Commander only splits the arguments, so that `readSettings` can report all problems at once. */
 export function addServiceFlags(command: Command): void {

@@ -153,7 +153,8 @@ export class JobFactory {
     const reason = this.registry.whyMissing?.(job.type);
     if (reason) throw reason;
     const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
-    if (this.pool.serves(job.queue)) throw invalid('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
+    const here = 'Otherwise, add its handler (--handlers in the service)';
+    if (this.pool.serves(job.queue)) throw invalid('type', `'${job.type}' has no handler in this process. ${elsewhere}. ${here}`);
     const problem = `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`;
     throw new InvalidArgumentError('queue', problem);
   }
