@@ -14,6 +14,8 @@ const BATCH_BODY_LIMIT = 16 * MIB;
 const PROBES = /^\/(healthz|readyz)$/;
 /** The dashboard and its files are public, because the page itself asks for the token. */
 const PAGE = /^\/dashboard(\/|$)/;
+/** The response to an unknown path lists those of these paths that the service has. */
+const ENTRY_POINTS = ['/dashboard', '/openapi.json', '/healthz', '/readyz'];
 /** Remote workers can keep and finish their jobs during a shutdown. */
 const DELIVERY_CALLS = /^\/work\/(extend|ack|nack|release)$/;
 /** These calls only change the storage, so they are safe during a shutdown if the storage outlasts the process. */
@@ -74,6 +76,11 @@ export function createHttpAdapter(
   server.addHook('onRequest', (request, reply, done) => {
     // Otherwise a load balancer would reuse the connection after this process has exited.
     if (phase.current === 'draining') reply.header('connection', 'close');
+    if (request.is404 && /^\/(\?|$)/.test(request.url) && isBrowsing(request) && server.hasRoute({ method: 'GET', url: '/dashboard' })) {
+      // The target is relative, so that it is also correct behind a proxy that changes the path.
+      void reply.redirect('./dashboard');
+      return;
+    }
     const route = request.routeOptions.url ?? '';
     const isPublic = PROBES.test(route) || PAGE.test(route);
     done(hostProblem(request) ?? (isPublic ? foreignProblem(request) : accessProblem(request, apiTokens)) ?? undefined);
@@ -82,7 +89,7 @@ export function createHttpAdapter(
   // done (R15).
   const inPhase: onRequestHookHandler = (request, _reply, done) => done(phaseProblem(phase, request, storage !== 'memory') ?? undefined);
   server.addHook('onRequest', inPhase).addHook('preHandler', inPhase);
-  rejectUnknownRoutes(server);
+  rejectUnknownRoutes(server, ENTRY_POINTS);
   acceptOnlyJson(server);
 
   const node = server.server;
@@ -107,11 +114,17 @@ function hostProblem({ headers, raw }: FastifyRequest): HttpProblem | null {
   return new HttpProblem('malformed_request', 'the request must have a Host header');
 }
 
-function phaseProblem({ current }: ServicePhase, { method, routeOptions }: FastifyRequest, isPersistent: boolean): OrchdError | null {
+function isBrowsing({ method, headers }: FastifyRequest): boolean {
+  return method === 'GET' && /\btext\/html\b/i.test(headers.accept ?? '');
+}
+
+function phaseProblem({ current }: ServicePhase, request: FastifyRequest, isPersistent: boolean): OrchdError | null {
   if (current === 'running') return null;
-  const route = routeOptions.url ?? '';
+  const route = request.routeOptions.url ?? '';
+  // The page explains what the service waits for. A script that polls its address must still see that the service is not ready.
+  if (route === '/dashboard' ? isBrowsing(request) : PAGE.test(route)) return null;
   if (current === 'starting') return PROBES.test(route) ? null : new OrchdError('starting', 'the service is still starting');
-  if (method !== 'POST' || DELIVERY_CALLS.test(route) || (isPersistent && STORED_CALLS.test(route))) return null;
+  if (request.method !== 'POST' || DELIVERY_CALLS.test(route) || (isPersistent && STORED_CALLS.test(route))) return null;
   return new OrchdError('draining', 'the service is shutting down');
 }
 
@@ -122,7 +135,7 @@ export function allowLargeBatches(server: FastifyInstance): void {
 }
 
 /** Responds with 405 to a wrong method, which both Fastify and Nest would treat as a 404. */
-export function rejectUnknownRoutes(server: FastifyInstance): void {
+export function rejectUnknownRoutes(server: FastifyInstance, suggestions: readonly string[] = []): void {
   const routes: { readonly pattern: RegExp; readonly methods: readonly string[] }[] = [];
   server.addHook('onRoute', ({ method, url }) => {
     routes.push({ pattern: new RegExp(`^${url.replace(/:[^/]+/g, '[^/]+')}/?$`), methods: [method].flat() });
@@ -131,8 +144,9 @@ export function rejectUnknownRoutes(server: FastifyInstance): void {
     if (!is404) return done();
     const path = url.split('?', 1)[0]!;
     const allow = [...new Set(routes.flatMap(({ pattern, methods }) => (pattern.test(path) ? methods : [])))].sort().join(', ');
-    if (allow === '') return done(new HttpProblem('not_found', 'there is nothing at this address'));
-    done(new HttpProblem('method_not_allowed', `this route allows only ${allow}`, { headers: { allow } }));
+    if (allow !== '') return done(new HttpProblem('method_not_allowed', `this route allows only ${allow}`, { headers: { allow } }));
+    const served = suggestions.filter((known) => server.hasRoute({ method: 'GET', url: known })).join(', ');
+    done(new HttpProblem('not_found', `there is nothing at this address${served && `; try ${served}`}`));
   });
 }
 

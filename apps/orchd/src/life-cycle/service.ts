@@ -226,19 +226,22 @@ export class Service {
     const { host, role, queues, workers, apiTokens } = this.settings;
     const { kind, durability, encryptionKeyIds } = storage.capabilities;
     const { port } = this.#app!.getHttpServer().address() as AddressInfo;
+    const url = `http://${host.includes(':') ? `[${host}]` : host}:${port}`;
     const configured = queues
       .map(({ name, workers: own, rate }) => `${name}:${own ?? workers}${rate ? `@${rate.jobs}/${rate.perMs}` : ''}`)
       .join(',');
     this.log.info(
       {
         version: VERSION,
-        url: `http://${host.includes(':') ? `[${host}]` : host}:${port}`,
+        url,
         storage: kind,
         durability,
         encryption_key_ids: encryptionKeyIds,
         role,
         workers: configured,
         asks_for_token: apiTokens.length > 0,
+        // Browsers reject the address that stands for all interfaces.
+        dashboard: role === 'worker' ? undefined : `${url.replace(/\/(0\.0\.0\.0|\[::\]):/, '/localhost:')}/dashboard`,
       },
       `orchd ${VERSION} is ready on ${host}:${port}`,
     );
