@@ -111,9 +111,6 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     expect(await page.locator('.flow .dead a').innerText()).toMatch(/25\s+checking…/);
     release();
     await page.locator('tr', { hasText: /simulated\s*25\s*100%/ }).waitFor();
-    await page.focus('.charts');
-    for (let i = 0; i < 10; i++) await page.keyboard.press('ArrowLeft');
-    await page.locator('.chart.dead b', { hasText: 'unknown' }).waitFor();
     await page.click('.first >> text=Retry…');
     await page.click('text=Retry 25 slowly');
     await page.locator('text=Retried 25 jobs').waitFor();

@@ -8,7 +8,7 @@ import { groups } from './views/groups.js';
 import { jobList, keepRows, type ListActions, type Rows, type Selection } from './views/job-list.js';
 import { jobPanel } from './views/job-panel.js';
 import { linkToMeta } from './data/job-search.js';
-import { overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
+import { banner, overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
 import { queueSettings } from './views/queue-settings.js';
 import { schedules } from './views/schedules.js';
 import { restoreScroll } from './components/scroll.js';
@@ -24,6 +24,8 @@ const SEARCH_BACKOFF = 20;
 const SETTLE_MS = 150;
 const NONE: Selection = { ids: new Set(), isAll: false };
 
+type Failure = readonly [tone: string, title: string, error?: string];
+
 /** The latest data. It stays on the page while the service is unreachable. */
 let shown: PageData | null = null;
 let rows: Rows | null = null;
@@ -32,7 +34,7 @@ let selection = NONE;
 let focusesSearch = false;
 /** The period that is selected in the charts. */
 let period: number | null = null;
-let refreshError: string | null = null;
+let refreshError: Failure | null = null;
 /** The API's reason for rejecting the viewer. */
 let denial: ApiError | null = null;
 /** Whether the list is loaded again from scratch, because a bulk action has changed it. */
@@ -64,7 +66,7 @@ async function refresh(): Promise<void> {
   } catch (error) {
     if (mine !== latest) return;
     denial = error instanceof ApiError && (error.status === 401 || error.status === 403) ? error : null;
-    refreshError = error instanceof ApiError ? error.message : 'orchd is not responding';
+    refreshError = describeFailure(error);
     draw();
   }
   if (mine !== latest || denial !== null || document.hidden) return;
@@ -190,20 +192,19 @@ function signOut(): void {
 }
 
 function page(): TemplateResult | typeof nothing {
-  if (refreshError !== null && shown === null)
-    return html`<div class="page">
-      <h1>${refreshError}</h1>
-      <p>This page retries every two seconds.</p>
-    </div>`;
-  if (shown === null) return nothing;
-  const content = view(shown);
+  const content = shown === null ? nothing : view(shown);
   if (refreshError === null) return content;
-  return html`<div class="stale row" role="alert">
-      <h1>${refreshError}</h1>
-      <p>The data below is ${duration(Date.now() - shown.now)} old. This page retries automatically.</p>
-      ${button('Try now', () => void refresh())}
-    </div>
+  const [tone, title, error] = refreshError;
+  const text = `${shown === null ? '' : `The data below is ${duration(Date.now() - shown.now)} old. `}This page retries every two seconds.`;
+  const retry = button('Try now', () => void refresh());
+  return html`<div class="now stale" role="alert">${banner(tone, title, text, retry, error)}</div>
     <div inert>${content}</div>`;
+}
+
+function describeFailure(error: unknown): Failure {
+  if (!(error instanceof ApiError)) return ['dead', 'orchd is not responding'];
+  if (error.code === 'starting') return ['scheduled', 'orchd is starting, and waiting for its storage'];
+  return ['dead', /^storage_|^not_open$/.test(error.code) ? 'The storage is unavailable' : 'This page cannot be loaded', error.message];
 }
 
 function view(data: PageData): TemplateResult {
@@ -241,7 +242,7 @@ function copy(text: string): void {
   // The clipboard is not available over plain HTTP.
   if (!isSecureContext) return toast(text);
   navigator.clipboard.writeText(text).then(
-    () => toast('Copied. Set ORCHD_TOKEN before you run it.'),
+    () => toast(hasToken() ? 'Copied. Set ORCHD_API_TOKEN before you run it.' : 'Copied'),
     () => toast(text),
   );
 }
@@ -265,7 +266,7 @@ function foot(): TemplateResult | typeof nothing {
   const { stats } = shown;
   const { name, scopes } = shown.access;
   const ageMs = stats?.counts_age_ms ?? 0;
-  return html`${stats && html`<span>storage ${stats.storage.kind}, ${stats.storage.durability}</span><span>up for ${duration(stats.uptime_s * 1000)}</span>`}
+  return html`${stats && html`<span>storage ${stats.storage.kind}, durability ${stats.storage.durability}</span><span>up for ${duration(stats.uptime_s * 1000)}</span>`}
     <span>as of ${clock(shown.now)}${ageMs < REFRESH_MS ? '' : `, counts are ${duration(ageMs)} old`}</span>
     ${name === 'anonymous' ? nothing : html`<span>signed in as <bdi>${name}</bdi>${scopes.includes('operate') ? '' : ', read-only'}</span>`}
     ${hasToken() ? button('Sign out', signOut, 'bare') : nothing}`;

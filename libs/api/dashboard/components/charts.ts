@@ -2,11 +2,13 @@ import type { ActivityDto, TypeFiguresDto } from '@orchd/api';
 import { processCount } from '@orchd/api/problems';
 import { html, nothing, type TemplateResult } from './elements.js';
 import { clockMinute, count, duration } from './format.js';
-import { periodLabel, timeTicks } from './time-axis.js';
+import { periodLabel, periodStart, timeTicks } from './time-axis.js';
 
 const MINUTE_MS = 60_000;
 const PERIOD_NAMES: Readonly<Record<number, string>> = { [MINUTE_MS]: 'minute', [60 * MINUTE_MS]: 'hour' };
 const HEIGHT = 72;
+/** On a shorter axis, the unfinished period would look like a sudden drop. */
+const MIN_PERIODS = 10;
 /** A label that starts further along the axis would be cut off. */
 const LAST_LABEL = 0.91;
 
@@ -76,13 +78,21 @@ function totals(activity: ActivityDto): Chart[] {
  * @param types have charts of their own, because the combined run times hide a rare type that has become slower
  */
 export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], { index, moveTo }: Cursor): TemplateResult {
-  const { from, known = [], starts = [], period_ms: periodMs = MINUTE_MS } = activity;
+  const { from, starts = [], period_ms: periodMs = MINUTE_MS } = activity;
   const { length } = activity.done;
   const last = length - 1;
-  const shown = Math.min(index ?? last, last);
+  // Workers report on a new period only after a few seconds.
+  const isNew = Date.now() < from + last * periodMs + MINUTE_MS;
+  const known = (activity.known ?? []).map((isKnown, period, all) => isKnown || (isNew && period === last && all[last - 1] === true));
+  const earliest = activity.longest_wait_ms.findIndex((ms, period) => ms > 0 || known[period] !== false);
+  const first = earliest < 0 ? last : earliest;
+  const width = Math.max(MIN_PERIODS, length - first);
+  const positionOf = (period: number) => (period - first) / width;
+  const clamp = (period: number) => Math.min(last, Math.max(first, period));
+  const shown = clamp(index ?? last);
   const labelOf = (period: number) => periodLabel(from + period * periodMs, periodMs);
-  const draw = (chart: Chart) => drawChart(chart, known, index === null ? null : shown, labelOf);
-  const ticks = timeTicks(from, length * periodMs);
+  const draw = (chart: Chart) => drawChart(chart, known, index === null ? null : shown, labelOf, `${first} 0 ${width} ${HEIGHT}`);
+  const ticks = timeTicks(from + first * periodMs, width * periodMs).filter(({ position }) => position <= positionOf(last));
   const axis = html`<div class="axis" aria-hidden="true">
     ${ticks.map(({ position, label }) => (position > LAST_LABEL ? nothing : html`<small .style=${leftAt(position)}>${label}</small>`))}
   </div>`;
@@ -95,7 +105,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
   const point = (event: PointerEvent) => {
     const box = (event.currentTarget as Element).querySelector('.over')!.getBoundingClientRect();
     const part = (event.clientX - box.left) / box.width;
-    moveTo(part >= 0 && part < 1 ? Math.floor(part * length) : null);
+    moveTo(part >= 0 && part < positionOf(length) ? first + Math.floor(part * width) : null);
   };
   const leave = ({ pointerType }: PointerEvent) => {
     // A finger leaves as soon as it is lifted, before the values have been read.
@@ -105,7 +115,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
     const to = { ArrowLeft: shown - 1, ArrowRight: shown + 1, Home: 0, End: last }[event.key];
     if (to === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
-    moveTo(Math.min(last, Math.max(0, to)));
+    moveTo(clamp(to));
   };
   const spoken = index === null ? [] : combined.map((chart) => `. ${chart.name}: ${valueText(chart, known, shown)}`);
   const startNote = starts[shown] ? `, ${processCount(starts[shown])} started` : '';
@@ -137,12 +147,13 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
       }
       <div class="over">
         ${ticks.map(({ position }) => html`<i class="tick" .style=${leftAt(position)}></i>`)}
-        ${starts.map((started, period) => (started > 0 ? html`<i class="start" .style=${leftAt((period + 0.5) / length)}></i>` : nothing))}
-        ${failureStart === null ? nothing : markAt(failureStart / length, `${clockMinute(from + failureStart * periodMs)} jobs start dying`)}
-        ${index === null ? nothing : html`<i class="at" .style=${leftAt((shown + 0.5) / length)}></i>`}
+        ${starts.map((started, period) => (started > 0 && period >= first ? html`<i class="start" .style=${leftAt(positionOf(period + 0.5))}></i>` : nothing))}
+        ${failureStart === null ? nothing : markAt(positionOf(failureStart), `${clockMinute(from + failureStart * periodMs)} jobs start dying`)}
+        ${index === null ? nothing : html`<i class="at" .style=${leftAt(positionOf(shown + 0.5))}></i>`}
       </div>
     </div>
-    ${known.includes(false) ? html`<p><small>Grey periods are unknown: either no workers were running, or their figures were lost.</small></p>` : nothing}
+    ${first > 0 ? html`<p><small>${earliest < 0 ? 'No workers have reported in this range.' : `The figures begin ${periodStart(from + first * periodMs, periodMs)}.`}</small></p>` : nothing}
+    ${earliest >= 0 && known.includes(false, first) ? html`<p><small>Grey periods are unknown: either no workers were running, or their figures were lost.</small></p>` : nothing}
     ${activity.process === 'fleet' ? nothing : html`<p><small>This storage cannot share figures, so they cover only the process that responded.</small></p>`}`;
 }
 
@@ -165,7 +176,13 @@ function rangeFigure(chart: Chart, known: readonly boolean[], measured: number[]
 }
 
 /** Draws consecutive values as one shape, and shades the unknown periods. */
-function drawChart(chart: Chart, known: readonly boolean[], selected: number | null, labelOf: (period: number) => string): TemplateResult {
+function drawChart(
+  chart: Chart,
+  known: readonly boolean[],
+  selected: number | null,
+  labelOf: (period: number) => string,
+  viewBox: string,
+): TemplateResult {
   const { name, tone, minTop, format } = chart;
   const values = chart.values.map((value, period) => (isUnknown(chart, known, period) ? null : (value ?? null)));
   const measured = values.filter((value) => value !== null);
@@ -183,7 +200,7 @@ function drawChart(chart: Chart, known: readonly boolean[], selected: number | n
   const showsPeak = selected === null && chart.summary === 'peak';
   return html`<div class="chart ${tone}">
     <div><small title=${name}>${name}</small> ${figure} <small>${showsPeak ? '' : peakText}</small></div>
-    <svg viewBox="0 0 ${values.length} ${HEIGHT}" preserveAspectRatio="none" role="img" aria-label="${name}: ${summary}">
+    <svg viewBox=${viewBox} preserveAspectRatio="none" role="img" aria-label="${name}: ${summary}">
       <path class="unknown" d=${gaps}></path>
       <path d=${values.map(step).join('')}></path>
     </svg>

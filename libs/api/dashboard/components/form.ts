@@ -2,7 +2,7 @@ import { ApiError } from '../data/api.js';
 import { dialogElement, showDialog } from './dialog.js';
 import { button, html, nothing, render, type Content, type TemplateResult } from './elements.js';
 
-interface Field<Name extends string> {
+export interface Field<Name extends string> {
   /** An error of the API about a field with this name appears next to it. */
   readonly name: Name;
   readonly label: string;
@@ -86,8 +86,8 @@ export async function openForm<Name extends string>({ title, text, fields, submi
       html`<form class="fields" autocomplete="off" spellcheck="false" @submit=${onSubmit}>
         <h1 id="ask-h">${title}</h1>
         ${text ? html`<p>${text}</p>` : nothing} ${fields.map(drawField)}
-        ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}</p>` : nothing}
         <div class="row">
+          ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}</p>` : nothing}
           <button class="b main">${submitLabel}</button>
           ${alternative ? html`<button type="button" class="b" @click=${(event: Event) => onSubmit(event, alternative.submit)}>${alternative.label}</button>` : nothing}
           ${button('Close', () => dialog.close())}

@@ -1,9 +1,9 @@
 import { clockMinute } from './format.js';
 
 const MINUTE_MS = 60_000;
-/** The offset of every time zone is a multiple of this. */
-const QUARTER_MS = 15 * MINUTE_MS;
 const DAY_MINUTES = 24 * 60;
+const TICK_MINUTES = [2, 5, 15, 30, 60, 120, 240, 720];
+const MAX_TICKS = 6;
 const WEEKDAY = new Intl.DateTimeFormat('en-GB', { weekday: 'short', day: 'numeric' });
 
 export interface Tick {
@@ -15,9 +15,11 @@ export interface Tick {
 /** Places ticks at round times of the user's time zone. Midnight is labelled with the day that it starts. */
 export function timeTicks(from: number, lengthMs: number): Tick[] {
   const minutes = lengthMs / MINUTE_MS;
-  const every = minutes > DAY_MINUTES ? DAY_MINUTES : minutes > 60 ? 4 * 60 : 15;
+  const every = TICK_MINUTES.find((distance) => minutes / distance <= MAX_TICKS) ?? DAY_MINUTES;
+  // The offset of every time zone is a multiple of 15 minutes.
+  const stepMs = (every < 15 ? 1 : 15) * MINUTE_MS;
   const ticks: Tick[] = [];
-  for (let at = Math.ceil(from / QUARTER_MS) * QUARTER_MS; at < from + lengthMs; at += QUARTER_MS) {
+  for (let at = Math.ceil(from / stepMs) * stepMs; at < from + lengthMs; at += stepMs) {
     const date = new Date(at);
     const minute = date.getHours() * 60 + date.getMinutes();
     if (minute % every === 0) ticks.push({ position: (at - from) / lengthMs, label: minute === 0 ? WEEKDAY.format(at) : clockMinute(at) });
@@ -27,4 +29,8 @@ export function timeTicks(from: number, lengthMs: number): Tick[] {
 
 export function periodLabel(at: number, periodMs: number): string {
   return periodMs === MINUTE_MS ? clockMinute(at) : `${WEEKDAY.format(at)}, ${clockMinute(at)}–${clockMinute(at + periodMs)}`;
+}
+
+export function periodStart(at: number, periodMs: number): string {
+  return `${periodMs === MINUTE_MS ? '' : `on ${WEEKDAY.format(at)} `}at ${clockMinute(at)}`;
 }

@@ -97,3 +97,8 @@ export async function loadAccess(): Promise<AccessDto> {
 export function mayOperate(): boolean {
   return access?.scopes.includes('operate') ?? false;
 }
+
+/** Returns the header that lets one form be submitted again after a lost response, without a second effect. */
+export function newIdempotencyKey(): Record<string, string> {
+  return { 'idempotency-key': `dashboard-${crypto.getRandomValues(new Uint32Array(3)).join('-')}` };
+}

@@ -103,7 +103,7 @@ function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content 
 /** A button that pauses or resumes a failing group. There is none if the group's state is unknown. */
 export function groupButton(queue: string, { key, paused }: FailingGroupDto, isMain: boolean, perform: Perform): Content {
   if (paused === undefined) return nothing;
-  const label = `${paused ? 'Resume' : 'Pause'} ${maskText(key)}`;
+  const label = html`<bdi>${paused ? 'Resume' : 'Pause'} ${maskText(key)}</bdi>`;
   return actionButton(label, () => setPaused(queue, key, !paused, perform), isMain && !paused ? 'main' : '');
 }
 

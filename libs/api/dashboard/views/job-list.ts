@@ -32,6 +32,7 @@ import { isNarrowed, linkTo, listWith, withJob, type Address } from '../data/add
 import { mayOperate } from '../data/api.js';
 import { PAGE_SIZE, type Found } from '../data/job-search.js';
 import type { PageData } from '../data/page-data.js';
+import { newJobButton } from './new-job.js';
 import { errorList } from './overview.js';
 import { whereItRuns } from './workers.js';
 
@@ -91,7 +92,8 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
   </div>`;
 }
 
-function filters({ address, queues }: PageData, { newer }: Rows, { search, showNewer }: ListActions): TemplateResult {
+function filters(data: PageData, { newer }: Rows, { search, showNewer }: ListActions): TemplateResult {
+  const { address, queues } = data;
   const { queue = '', text = '', payload = '' } = address;
   const chips = conditionsOf({ ...address, queue: undefined, text: payload ? text : undefined }).map(
     ({ label, value, without }) =>
@@ -123,7 +125,7 @@ function filters({ address, queues }: PageData, { newer }: Rows, { search, showN
       <option value="">All queues</option>
       ${names.map((name) => html`<option .selected=${name === queue}>${name}</option>`)}
     </select>
-    ${button('More filters…', () => void editFilters(address), 'chip')} ${chips}
+    ${button('More filters…', () => void editFilters(address), 'chip')} ${newJobButton(data, 'chip')} ${chips}
     ${newer > 0 ? button(`Show ${count(newer)}${newer === 50 ? ' or more' : ''} newer`, showNewer, 'bare') : nothing}
   </form>`;
 }
@@ -187,7 +189,9 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
     return html`<tr class="${job.id === address.job ? 'open' : ''} ${gone.has(job.id) ? 'gone' : ''}">
       ${mayOperate() ? html`<td class="pick">${checkbox(`Select ${name}`, [job.id], isAll || ids.has(job.id))}</td>` : nothing}
       <td class="lead">
-        ${state === undefined ? jobMark(job, screenReaderText) : nothing}<a href=${linkTo(withJob(address, job.id))}>${job.type}</a>
+        ${state === undefined ? jobMark(job, screenReaderText) : nothing}<a href=${linkTo(withJob(address, job.id))} title=${job.type}
+          >${job.type}</a
+        >
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
       </td>
       <td class="x">${job.queue}</td>
@@ -231,9 +235,12 @@ function empty({ address, stats, found }: PageData): TemplateResult {
   const title = stats?.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
   const none = `There are no ${label}jobs${isWaitReason(waits) ? ` ${WAIT_LABELS[waits].toLowerCase()}` : ''}${isNarrowed(address) ? ' that match the filters' : ''}.`;
   const scope = text ? ' The search covers meta, IDs, keys, types and errors. Tick “In payloads” to search payloads instead.' : '';
+  const isWholeList = !state && !cursor && !isNarrowed(address);
   return html`<div class="empty">
     <h2>${found.badFilter ? 'The search was rejected' : title}</h2>
-    <p>${found.badFilter ?? none + scope} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
+    <p>
+      ${isWholeList && !found.badFilter ? 'Jobs appear here when they are enqueued.' : html`${found.badFilter ?? none + scope} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a>`}
+    </p>
   </div>`;
 }
 

@@ -16,7 +16,7 @@ import {
 import { count, duration, fromNow, shortId } from '../components/format.js';
 import { verbsOf, type Verb } from '../components/states.js';
 import { linkTo, withJob, type Address } from '../data/address.js';
-import { addressOf, pathOf } from '../data/api.js';
+import { addressOf, hasToken, pathOf } from '../data/api.js';
 import type { OpenJob, PageData, UnreadableJob } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 import { askToCancelDead, askToRunAgain, askToStartOver, editAndRetry } from './job-repair.js';
@@ -65,7 +65,7 @@ export function jobPanel(job: OpenJob | UnreadableJob | string, data: PageData, 
     <div class="row">
       ${wait && !verbs.includes('run') ? waitAction(job, wait, data, perform) : nothing}
       ${offersStartOver ? actionButton('Start over…', () => perform(() => askToStartOver(job))) : nothing}
-      ${state === 'done' && !job.emptied && !job.parent ? actionButton('Run again…', () => perform(() => askToRunAgain(job))) : nothing}
+      ${state === 'done' && !job.emptied && !job.parent ? actionButton('Run again…', () => perform(() => askToRunAgain(job, !access.redacted))) : nothing}
       ${verbs.filter((verb) => verb !== 'delete').map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !job.no_retry ? 'main' : ''))}
       ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(job))) : nothing}
       ${state === 'dead' && !job.emptied && !job.no_retry && !job.clean_up ? actionButton(BUTTON_LABELS.cancel, () => perform(() => askToCancelDead(job))) : nothing}
@@ -130,7 +130,7 @@ const BUTTON_LABELS: Readonly<Record<Verb, string>> = {
 };
 
 function asCurl(id: string): string {
-  return `curl -H "Authorization: Bearer $ORCHD_TOKEN" '${addressOf(pathOf('jobs', id)).href}'`;
+  return `curl ${hasToken() ? '-H "Authorization: Bearer $ORCHD_API_TOKEN" ' : ''}'${addressOf(pathOf('jobs', id)).href}'`;
 }
 
 function strandedSentence({ owner }: JobDto): Content {
@@ -160,15 +160,18 @@ function statusSentence(job: JobDto, now: number): string {
 const MAX_ENTRIES = 200;
 
 function value(json: unknown): TemplateResult {
-  if (typeof json !== 'object' || json === null) return html`<div class="tree"><bdi>${JSON.stringify(json)}</bdi></div>`;
-  return html`<div class="tree">${entries(json)}</div>`;
+  return html`<div class="tree">${hasEntries(json) ? entries(json) : html`<bdi>${JSON.stringify(json)}</bdi>`}</div>`;
+}
+
+function hasEntries(json: unknown): json is object {
+  return typeof json === 'object' && json !== null && Object.keys(json).length > 0;
 }
 
 function entries(json: object): readonly TemplateResult[] {
   const all = Object.entries(json);
   const more = all.length - MAX_ENTRIES;
   const shown = all.slice(0, MAX_ENTRIES).map(([key, inner]: [string, unknown]) =>
-    typeof inner === 'object' && inner !== null && Object.keys(inner).length > 0
+    hasEntries(inner)
       ? html`<details open>
           <summary><bdi>${key}</bdi> <span>${Array.isArray(inner) ? `${inner.length} items` : ''}</span></summary>
           ${entries(inner)}

@@ -3,7 +3,7 @@ import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orc
 import { escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
-import { invalidField, openForm, parseJson } from '../components/form.js';
+import { invalidField, openForm, parseJson, type Field } from '../components/form.js';
 import { jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
 import { ApiError, call, pathOf } from '../data/api.js';
@@ -15,36 +15,45 @@ const MASKS = ['[redacted]', '[secret]'];
 /** Finding the parents takes one request per retried job. */
 export const MAX_FAMILY_RETRY = 50;
 const POLL_MS = 1000;
-const NEW_KEYS =
-  'The copy has the same payload and a new id, so idempotency keys that are made from the id do not prevent a second payment.';
+const NEW_KEYS = 'The copy has a new id, so idempotency keys that are made from the id do not prevent a second payment.';
 
 /** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
 export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
   // The panel's copy of the job is masked, so the job is read again.
   const job = await call<JobDto>('GET', pathOf('jobs', id));
   const hasSavedWork = !job.clean_up && (job.child_counts !== undefined || (await stepsOf(id)).length > 0);
-  const original = JSON.stringify(job.payload, null, 2);
-  const masked = JSON.stringify(maskJob(job).payload, null, 2);
-  const changeOf = (payload: string) => (payload === original ? null : { payload: parsePayload(payload, original) });
   const retried: string[] = [];
   await openForm({
     title: `Edit and retry ${job.type}`,
     text: `${noticeText(job) ?? ''} The new payload replaces the old one, and the job starts again with all of its attempts. ${hasSavedWork ? savedWorkNote({ ...job, timeline }) : ''}`,
-    fields: [
-      { name: 'payload', label: 'Payload', value: original, masked: masked === original ? undefined : masked, rows: 10, hint: 'JSON' },
-    ],
+    fields: [payloadField(job)],
     submitLabel: 'Save and retry',
     async submit({ payload }) {
-      const change = changeOf(payload);
+      const change = changeOf(job, payload);
       if (change) await call('PATCH', pathOf('jobs', id), {}, change);
       await actOn('retry', id);
       retried.push(id);
       toast(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged');
     },
     alternative:
-      hasSavedWork && !job.parent ? { label: 'Start over', submit: ({ payload }) => startOver(id, changeOf(payload) ?? {}) } : undefined,
+      hasSavedWork && !job.parent
+        ? { label: 'Start over', submit: ({ payload }) => startOver(id, changeOf(job, payload) ?? {}) }
+        : undefined,
   });
   await offerToRetryParents(retried);
+}
+
+function payloadField(job: JobDto): Field<'payload'> {
+  const value = JSON.stringify(job.payload, null, 2);
+  const masked = JSON.stringify(maskJob(job).payload, null, 2);
+  return { name: 'payload', label: 'Payload', value, masked: masked === value ? undefined : masked, rows: 10, hint: 'JSON' };
+}
+
+/** An unchanged payload is not sent, because enqueue middleware would transform it a second time. */
+function changeOf(job: JobDto, text: string): { payload: unknown } | null {
+  const original = JSON.stringify(job.payload);
+  const payload = parsePayload(text, original);
+  return JSON.stringify(payload) === original ? null : { payload };
 }
 
 export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> {
@@ -71,9 +80,11 @@ export function askToStartOver({ id, type, timeline, repairs }: OpenJob): Promis
   return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
 }
 
-export function askToRunAgain({ id, type, timeline }: OpenJob): Promise<void> {
+export async function askToRunAgain({ id, type, timeline }: OpenJob, mayEdit: boolean): Promise<void> {
+  const job = mayEdit ? await call<JobDto>('GET', pathOf('jobs', id)) : null;
   const text = `This enqueues a copy that repeats all of the job's work, and undoes nothing. ${NEW_KEYS} ${escapeControls(repeatedStepsText(timeline))}`;
-  return openForm({ title: `Run ${type} again`, text, fields: [], submitLabel: 'Run again', submit: () => startOver(id, { done: true }) });
+  const submit = ({ payload }: { payload: string }) => startOver(id, { done: true, ...(job && changeOf(job, payload)) });
+  return openForm({ title: `Run ${type} again`, text, fields: job ? [payloadField(job)] : [], submitLabel: 'Run again', submit });
 }
 
 export function askToCancelDead({ id, type, child_counts: counts }: OpenJob): Promise<void> {

@@ -26,6 +26,7 @@ import {
   waitingSince,
   type Problem,
 } from '@orchd/api/problems';
+import { newJobButton } from './new-job.js';
 import { queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
@@ -58,11 +59,11 @@ export function overview(data: PageData, period: number | null, actions: Overvie
           </section>`
         }
         <section>
-          ${heading('Why jobs died', html`<a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats?.dead)}</a>`)}
+          ${heading('Why jobs died', linkToAll({ view: 'jobs', state: 'dead' }, stats?.dead))}
           ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5), data.now)}
         </section>
         <section>
-          ${heading('Running longest', html`<a href=${linkTo({ view: 'workers' })}>All ${count(stats?.active)}</a>`)}
+          ${heading('Running longest', linkToAll({ view: 'workers' }, stats?.active))}
           ${
             active.length === 0
               ? html`<p><small>No jobs are running.</small></p>`
@@ -76,6 +77,10 @@ export function overview(data: PageData, period: number | null, actions: Overvie
         ${typeTable(data)}
       </div>
     </div>`;
+}
+
+function linkToAll(list: Address, jobs: number | undefined): Content {
+  return jobs === 0 ? nothing : html`<a href=${linkTo(list)}>All ${count(jobs)}</a>`;
 }
 
 /** Repeats the failing types above the list of their jobs, with the same buttons. */
@@ -94,18 +99,22 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
 
 function calm(data: PageData): TemplateResult {
   const { title, text } = allClear(data);
-  if (data.stats?.jobs !== 0) return banner(data.errors ? 'done' : 'scheduled', title, text);
+  // With `removeOnDone`, a busy storage can be empty.
+  if (data.stats?.jobs !== 0 || data.errors === null || data.errors.endings?.done)
+    return banner(data.errors ? 'done' : 'scheduled', title, text);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
-  return banner('done', 'Ready for the first job', advice);
+  return banner('done', 'Ready for the first job', advice, newJobButton(data, 'main'));
 }
 
-function banner(tone: string, title: string, text: Content): TemplateResult {
+export function banner(tone: string, title: string, text: Content, action: Content = nothing, error?: string): TemplateResult {
   return html`<div class="trouble first ${tone}">
     ${icon(tone)}
     <div>
       <h1>${title}</h1>
+      ${error && html`<code><bdi>${error}</bdi></code>`}
       <p>${text}</p>
     </div>
+    ${action === nothing ? nothing : html`<div class="row">${action}</div>`}
   </div>`;
 }
 
@@ -144,8 +153,8 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
 
 /** Only pausing is highlighted, because resuming is unsafe until the cause is fixed. */
 function pauseOrResume(queue: string, isPaused: boolean, isMain: boolean, { perform }: OverviewActions): Content {
-  if (isPaused) return actionButton(`Resume ${queue}`, () => setPaused(queue, false, perform));
-  return actionButton(html`${icon('paused')}Pause ${queue}`, () => setPaused(queue, true, perform), isMain ? 'main' : '');
+  if (isPaused) return actionButton(html`<bdi>Resume ${queue}</bdi>`, () => setPaused(queue, false, perform));
+  return actionButton(html`${icon('paused')}<bdi>Pause ${queue}</bdi>`, () => setPaused(queue, true, perform), isMain ? 'main' : '');
 }
 
 /** Shows the count of each state in life-cycle order, linked to its jobs. */

@@ -169,8 +169,8 @@ class ScheduleForm {
           </select>
         </div>
       </div>
-      ${this.#error === nothing ? nothing : html`<p role="alert" class="wrong">${this.#error}</p>`}
       <div class="head">
+        ${this.#error === nothing ? nothing : html`<p role="alert" class="wrong">${this.#error}</p>`}
         <button class="b main">Save schedule</button>
         ${button('Close', () => this.#dialog.close())} <span>${schedule === null ? nothing : deleteButton}</span>
       </div>

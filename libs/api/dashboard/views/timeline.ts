@@ -6,7 +6,7 @@ import { openForm, parseJson } from '../components/form.js';
 import { clock, count, dateTime, duration, errorSummary, fromNow, shortId } from '../components/format.js';
 import { STATES } from '../components/states.js';
 import { linkTo, withJob } from '../data/address.js';
-import { call, pathOf } from '../data/api.js';
+import { call, newIdempotencyKey, pathOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 import { askToRetryFrom } from './job-repair.js';
@@ -127,8 +127,7 @@ export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { ac
 }
 
 function sendSignal(id: string, name: string): Promise<void> {
-  // The form can be submitted again after a lost response, which must not send a second signal.
-  const headers = { 'idempotency-key': `dashboard-${crypto.getRandomValues(new Uint32Array(3)).join('-')}` };
+  const headers = newIdempotencyKey();
   return openForm({
     title: `Send the signal ${name}`,
     text: 'The job continues with this value. A signal cannot be taken back.',

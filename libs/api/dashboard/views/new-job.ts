@@ -1,0 +1,38 @@
+import type { AcceptedJobDto } from '@orchd/api';
+import { button, nothing, toast, type Content } from '../components/elements.js';
+import { invalidField, openForm } from '../components/form.js';
+import { linkTo } from '../data/address.js';
+import { call, newIdempotencyKey } from '../data/api.js';
+import type { PageData } from '../data/page-data.js';
+import { parsePayload } from './job-repair.js';
+
+const BUILT_IN_TYPES = 'cpu,http,simulated';
+const MAX_TYPES = 12;
+
+export function newJobButton(data: PageData, tone: string): Content {
+  return data.access.scopes.includes('enqueue') ? button('New job…', () => void askForJob(data), tone) : nothing;
+}
+
+function askForJob({ processes }: PageData): Promise<void> {
+  const types = [...new Set(processes?.flatMap((process) => (process.state === 'alive' ? (process.types ?? []) : [])))].sort();
+  const more = types.length > MAX_TYPES ? ` and ${types.length - MAX_TYPES} more` : '';
+  const isTrial = types.join() === BUILT_IN_TYPES;
+  const headers = newIdempotencyKey();
+  return openForm({
+    title: 'New job',
+    text: types.length > 0 ? `The workers run these types: ${types.slice(0, MAX_TYPES).join(', ')}${more}.` : undefined,
+    fields: [
+      { name: 'type', label: 'Type', value: isTrial ? 'simulated' : '' },
+      { name: 'payload', label: 'Payload', value: isTrial ? '{"work_ms":20}' : '{}', rows: 5, hint: 'JSON' },
+      { name: 'queue', label: 'Queue', value: '', hint: 'Leave empty to use the handler’s queue.' },
+    ],
+    submitLabel: 'Enqueue',
+    async submit({ type, payload, queue }) {
+      if (type === '') throw invalidField('type', 'Enter the type of the job.');
+      const job = { type, payload: payload === '' ? undefined : parsePayload(payload, ''), queue: queue || undefined };
+      const { id } = await call<AcceptedJobDto>('POST', 'jobs', {}, job, headers);
+      location.hash = linkTo({ view: 'jobs', job: id });
+      toast('Enqueued the job');
+    },
+  });
+}
