@@ -42,7 +42,8 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     this.#timer ??= setInterval(() => {
       // An idle process without workers must not keep a serverless database awake, so it samples only on request.
       // A test's mock of the queue has no statistics.
-      if (!this.storage.capabilities.shared || this.queue.processStats?.()?.workers.configured > 0) void this.#sampleQueues();
+      if (!this.storage.capabilities.shared || this.queue.processStats?.()?.workers.configured > 0)
+        void this.#sampleQueues(this.#enqueued.isCheap);
     }, SAMPLE_MS).unref();
   }
 
@@ -119,7 +120,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   }
 
   /** Workers report a wait only when they start a job, so jobs that are still waiting must be sampled. */
-  async #sampleQueues(): Promise<void> {
+  async #sampleQueues(countsStates = true): Promise<void> {
     try {
       const snapshot = new Snapshot(this.storage);
       const [recent, queues] = await Promise.all([snapshot.cached, this.slotWaits.queues(snapshot)]);
@@ -128,7 +129,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
         const at = Math.min(readyAt ?? Infinity, parkedAt ?? Infinity);
         if (!paused && at !== Infinity) this.queue.fleet.figures.waiting(queue, Date.now() - at);
       }
-      await this.#enqueueSample.get(undefined, this.storage, this.queue.fleet, queues, recent);
+      if (countsStates) await this.#enqueueSample.get(undefined, this.storage, this.queue.fleet, queues, recent);
     } catch (error) {
       this.#log.debug(`cannot sample the queues: ${String(error)}`);
     }

@@ -113,3 +113,41 @@ it('counts the states at most every ten seconds, and reports no rate from a part
   expect(seen.at(-1)).toMatchObject({ enqueued_per_min: null, completions_per_min: 60 });
   expect(count).toHaveBeenCalledTimes(4);
 });
+
+it('does not halve the rate of jobs that arrive at the start of every minute', async () => {
+  await start();
+  const burst = Array.from({ length: 30 }, () => ({ type: 'quick', delayMs: HOUR }));
+  const seen = await watch(240, async () => clock.wallMs() % 60_000 === 0 && queue.enqueueMany(burst));
+  const rates = seen.slice(-24).map((rates) => rates.enqueued_per_min!);
+  expect(rates.reduce((sum, rate) => sum + rate) / rates.length).toBeCloseTo(30, -1);
+  expect(Math.min(...rates)).toBeGreaterThanOrEqual(25);
+});
+
+it.each([
+  [1, 3],
+  [1000, 1],
+])('with %i queues, counts the states %i times in 90 seconds without a request', async (length, times) => {
+  await start();
+  const counts = { delayed: 1, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
+  const states = { queues: Array.from({ length }, (_, i) => ({ queue: `q${i}`, counts })), partial: [] };
+  const count = jest.spyOn(adapter, 'queueStates').mockResolvedValue(states);
+  const interval = jest.spyOn(globalThis, 'setInterval');
+  figures.onModuleInit();
+  figures.onModuleDestroy();
+  for (let tick = 0; tick < 3; tick++) {
+    clock.advance(30_000);
+    (interval.mock.calls[0]![0] as () => void)();
+    for (let turn = 0; turn < 12; turn++) await setImmediate();
+  }
+  expect(count).toHaveBeenCalledTimes(times);
+});
+
+it('reports no rate while a worker of 1.0.0, which does not record its start, is in its first minute', async () => {
+  const minute = Math.floor(clock.wallMs() / 60_000);
+  const text = JSON.stringify({ minute, hasWorkers: true, rows: [] });
+  await start();
+  await watch(6);
+  const recorded = await adapter.listRecords('figures');
+  await adapter.changeRecord({ kind: 'figures', name: `${recorded[0]!.name}.old`, text, expected: null });
+  expect((await watch(5, () => queue.enqueue({ type: 'quick' }))).at(-1)!.completions_per_min ?? null).toBeNull();
+});

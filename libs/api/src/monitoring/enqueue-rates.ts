@@ -6,6 +6,7 @@ import { arrivals, MINUTE_MS } from './backlog-trend.js';
 
 /** Samples are rare, because counting can take six lists, or a reply with thousands of queues. */
 const SAMPLE_EVERY_MS = 10_000;
+const MANY_QUEUES = 1000;
 
 interface Sample {
   readonly minute: number;
@@ -24,8 +25,10 @@ interface Sample {
 export class EnqueueRates {
   /** It is null while the rates are unknown. Queues without new jobs are left out. */
   perMinute: ReadonlyMap<string, number | null> | null = null;
-  /** The first samples of the previous and the current minute. */
-  #firsts: Sample[] = [];
+  /** Whether samples cost so little that they can be taken while nobody requests the rates. */
+  isCheap = true;
+  /** They cover about a minute, so that a job of every minute counts once. */
+  #samples: Sample[] = [];
   #sampledMs = -Infinity;
 
   async sample(storage: StorageAdapter, fleet: Fleet, busy: readonly QueueDto[], cached: RecentCounts | null): Promise<void> {
@@ -34,13 +37,14 @@ export class EnqueueRates {
     this.#sampledMs = atMs;
     this.perMinute = null;
     const [states, { minute, since }] = await Promise.all([cached?.states ?? storage.queueStates(), fleet.departures()]);
+    this.isCheap = cached !== null || (states.partial.length === 0 && states.queues.length < MANY_QUEUES);
     if (states.partial.includes('delayed')) return;
     const { queues } = withAllStates(busy, states);
     const counts = new Map(queues.map((row) => [row.queue, { open: row.ready + row.active + row.delayed, cancelled: row.cancelled }]));
     const last = { minute, atMs, countedMs: atMs - (cached?.ageMs ?? 0), counts, left: since(minute) };
-    this.#firsts = this.#firsts.filter((sample) => sample.minute === minute || sample.minute === minute - 1);
-    if (this.#firsts.at(-1)?.minute !== minute) this.#firsts.push(last);
-    const first = this.#firsts[0]!;
+    this.#samples = [...this.#samples.filter((sample) => sample.minute === minute || sample.minute === minute - 1), last];
+    while (last.countedMs - (this.#samples[1]?.countedMs ?? Infinity) >= MINUTE_MS) this.#samples.shift();
+    const first = this.#samples[0]!;
     if (last.countedMs - first.countedMs >= SAMPLE_EVERY_MS) this.perMinute = ratesBetween(first, { ...last, left: since(first.minute) });
   }
 }
