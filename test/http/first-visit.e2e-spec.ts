@@ -68,6 +68,7 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     await submit('', '{}', '#about-type >> text=Enter the type');
     await submit('<img>', '{}', '#about-type >> text=must');
     await submit('mail', '{', '#about-payload >> text=not valid JSON');
+    await submit('mail', '[12345678901234567890]', '#about-payload >> text=would be rounded');
     await submit('mail', '"[redacted]"', '#about-payload >> text=hidden value');
     await page.route('**/jobs', (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await submit('mail', '"<img>"', 'dialog >> text=safe to try again');
@@ -88,6 +89,17 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     await page.fill('#f-payload', text);
     const [response] = await Promise.all([page.waitForResponse('**/start-over'), page.click('dialog .main')]);
     expect([response.status(), response.request().postDataJSON()]).toEqual([201, sent]);
+  });
+
+  it('offers no field for a payload that would freeze the page', async () => {
+    const service = await shared();
+    const { id } = (await service.post<JobDto>('/jobs', { type: 'mail', queue: 'large', payload: new Array(30_000).fill(0) })).body;
+    const [job] = (await service.post<{ jobs: JobDto[] }>('/work/claim', { queue: 'large', types: ['mail'] })).body.jobs;
+    await service.post('/work/ack', { id, epoch: job!.epoch });
+    const { page } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    await page.click('text=Run again…');
+    await page.waitForSelector('dialog .main');
+    expect(await page.locator('dialog textarea').count()).toBe(0);
   });
 
   it.each([
@@ -133,5 +145,6 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     await page.getByText('Ready for the first job').waitFor();
     await storage.kill();
     await page.locator('.trouble.dead:has(code) >> text="The storage is unavailable"').waitFor();
+    expect(await page.getByText('Ready for the first job').isVisible()).toBe(false);
   });
 });

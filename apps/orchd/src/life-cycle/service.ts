@@ -240,7 +240,7 @@ export class Service {
         role,
         workers: configured,
         asks_for_token: apiTokens.length > 0,
-        // Browsers reject the address that stands for all interfaces.
+        // Browsers reject the wildcard address.
         dashboard: role === 'worker' ? undefined : `${url.replace(/\/(0\.0\.0\.0|\[::\]):/, '/localhost:')}/dashboard`,
       },
       `orchd ${VERSION} is ready on ${host}:${port}`,

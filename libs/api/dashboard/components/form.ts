@@ -34,9 +34,13 @@ export function invalidField(name: string, problem: string): ApiError {
 /** Parses the text of a field, or throws an error that the form shows next to it. */
 export function parseJson(name: string, text: string): unknown {
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, (_key, value: unknown, { source = '' }: { source?: string } = {}) => {
+      const isRounded = /^-?\d{16,}$/.test(source) && source !== String(value);
+      if (isRounded) throw invalidField(name, `${source.slice(0, 40)} would be rounded. Write it as a string.`);
+      return value;
+    });
   } catch (error) {
-    throw invalidField(name, `This is not valid JSON: ${(error as Error).message}`);
+    throw error instanceof ApiError ? error : invalidField(name, `This is not valid JSON: ${(error as Error).message}`);
   }
 }
 

@@ -14,6 +14,8 @@ import { actOn, addSkipped, pause, type Skipped } from './bulk.js';
 const MASKS = ['[redacted]', '[secret]'];
 /** Finding the parents takes one request per retried job. */
 export const MAX_FAMILY_RETRY = 50;
+/** A browser needs seconds to lay out a field with a longer payload. */
+const MAX_OFFERED_PAYLOAD = 50_000;
 const POLL_MS = 1000;
 const NEW_KEYS = 'The copy has a new id, so idempotency keys that are made from the id do not prevent a second payment.';
 
@@ -81,7 +83,8 @@ export function askToStartOver({ id, type, timeline, repairs }: OpenJob): Promis
 }
 
 export async function askToRunAgain({ id, type, timeline }: OpenJob, mayEdit: boolean): Promise<void> {
-  const job = mayEdit ? await call<JobDto>('GET', pathOf('jobs', id)) : null;
+  const read = mayEdit ? await call<JobDto>('GET', pathOf('jobs', id)) : null;
+  const job = read && JSON.stringify(read.payload).length <= MAX_OFFERED_PAYLOAD ? read : null;
   const text = `This enqueues a copy that repeats all of the job's work, and undoes nothing. ${NEW_KEYS} ${escapeControls(repeatedStepsText(timeline))}`;
   const submit = ({ payload }: { payload: string }) => startOver(id, { done: true, ...(job && changeOf(job, payload)) });
   return openForm({ title: `Run ${type} again`, text, fields: job ? [payloadField(job)] : [], submitLabel: 'Run again', submit });
