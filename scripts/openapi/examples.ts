@@ -1,5 +1,5 @@
 // Without an example, an API client invents a value for every field, and the service rejects the request.
-const JOB = { type: 'simulated', payload: { work_ms: 20 } };
+const JOB = { type: 'simulated', payload: {} };
 const TIMING = { cron: '0 9 * * *', time_zone: 'Europe/Berlin' };
 const LEASE = { id: 'id-from-the-claim', epoch: 1 };
 
