@@ -473,7 +473,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.unroute('**/stats');
     await service.stop();
     await page.locator('[role=alert] >> text=orchd is not responding').waitFor();
-    await page.locator('[inert] >> text=Ready for the first job').waitFor();
+    await page.locator('[inert] .endings').waitFor();
   });
 
   it('works under a path prefix behind a proxy, and asks for cached counts', async () => {
