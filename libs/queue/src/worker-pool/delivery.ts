@@ -4,6 +4,7 @@ import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
 import type { DeliveryEvents } from './delivery-events.js';
+import type { DeliveryLease } from './delivery-lease.js';
 import { StepTimes } from './step-times.js';
 import type { FinalFailure } from '../saved/final-failure.js';
 import { POLICY } from './policy.js';
@@ -70,10 +71,6 @@ export class Delivery implements ContextPort {
   /** The position in the worker loop's list of active deliveries. */
   slot = 0;
   cancelRequested = false;
-  /** Whether the lease could not be renewed in time, so that another worker may have the job by now (R8). */
-  isInDoubt = false;
-  /** Whether the lease has run out because this process was blocked, and not because of an outage. */
-  wasBlocked = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
   /** Whether the handler has saved a step or a cursor, so that the next delivery starts further on. */
@@ -84,17 +81,10 @@ export class Delivery implements ContextPort {
   earlierWaits = 0;
   /** True from the start of a batch handler's middleware until the job's batch is certain to be called. */
   awaitsBatch = false;
-  /**
-   * When the last claim or extension that the storage granted was sent. Unlike `leaseUntilMs`, this cannot be wrong if the process was
-   * frozen while the reply to its claim was on the way.
-   */
-  confirmedAtMs = -Infinity;
   /** The pool's `StartGate`, or null if leases do not expire. */
   gate: { wait(delivery: Delivery): Promise<void> | null } | null = null;
   /** Whether the handler's start waits for a renewal. It stays true if the delivery is abandoned during that wait. */
   isGated = false;
-  /** Until this time, the last check of the lease allows the handler or a step to start. */
-  mayStartUntilMs = -Infinity;
   /** When the reply to the claim arrived. */
   claimedAtMs = 0;
   progressSentAtMs = -Infinity;
@@ -113,8 +103,7 @@ export class Delivery implements ContextPort {
     readonly handler: RegisteredHandler,
     /** The longest allowed silence, and the longest allowed run time (0 for no limit). */
     readonly limits: { readonly silenceMs: number; readonly timeMs: number },
-    /** The lease is known to last at least until then. */
-    public leaseUntilMs: number,
+    readonly lease: DeliveryLease,
     private readonly clock: Clock,
     private readonly host: DeliveryHost,
   ) {}
@@ -145,8 +134,8 @@ export class Delivery implements ContextPort {
 
   /** In doubt, only success counts. This abandons such a delivery, and returns whether it was in doubt. */
   abandonIfInDoubt(): boolean {
-    if (this.isInDoubt) this.host.abandon(this, 'lease_lost');
-    return this.isInDoubt;
+    if (this.lease.isInDoubt) this.host.abandon(this, 'lease_lost');
+    return this.lease.isInDoubt;
   }
 
   /** Whether the handler has declared steps, or has called a step or a wait. */
@@ -163,7 +152,7 @@ export class Delivery implements ContextPort {
   }
 
   get isStartOverdue(): boolean {
-    return this.gate !== null && this.clock.monoMs() >= this.mayStartUntilMs;
+    return this.gate !== null && this.lease.isStartOverdue;
   }
 
   /** A job that waits at the gate has not run, so neither the stall nor the wait counts against its limits. */
@@ -211,16 +200,6 @@ export class Delivery implements ContextPort {
     this.#state = 'abandoned';
     this.#cancelTimer?.();
     this.send(reason);
-  }
-
-  /** Records an extension of the lease that the storage has granted. */
-  renewed(sentAtMs: number, leaseMs: number): void {
-    if (sentAtMs < this.confirmedAtMs) return;
-    this.confirmedAtMs = sentAtMs;
-    this.leaseUntilMs = sentAtMs + leaseMs;
-    // A renewal that has waited for the storage may be older than a lease.
-    this.isInDoubt &&= this.leaseUntilMs <= this.clock.monoMs();
-    this.wasBlocked &&= this.isInDoubt;
   }
 
   /** The time since the handler started, or null if it has not started. */

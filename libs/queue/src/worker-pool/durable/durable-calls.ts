@@ -233,10 +233,9 @@ export class DurableCallHandler {
   async #confirmLease(delivery: Delivery, force = false): Promise<void> {
     const { clock, leaseMs } = this.settings;
     assertActive(delivery);
-    if (force || clock.monoMs() >= delivery.confirmedAtMs + leaseMs) await this.#retrying(delivery, () => this.#renewLease(delivery));
-    while (delivery.isInDoubt) await this.#retrying(delivery, () => this.#renewLease(delivery));
-    // A step must start even if every renewal takes longer than the lease.
-    delivery.mayStartUntilMs = Math.max(delivery.confirmedAtMs + leaseMs, clock.monoMs() + leaseMs / 2);
+    if (force || clock.monoMs() >= delivery.lease.confirmedAtMs + leaseMs) await this.#retrying(delivery, () => this.#renewLease(delivery));
+    while (delivery.lease.isInDoubt) await this.#retrying(delivery, () => this.#renewLease(delivery));
+    delivery.lease.allowStep();
   }
 
   /** Throws if the lease is lost, or if the job was cancelled and has no clean-up. */

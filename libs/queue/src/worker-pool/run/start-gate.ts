@@ -32,7 +32,7 @@ export class StartGate {
    */
   wait(delivery: Delivery): Promise<void> | null {
     if (delivery.isGated && delivery.cancelRequested) this.loop().abandon(delivery, 'cancelled');
-    const isStale = this.stalls.hasStalledSince(delivery.confirmedAtMs) && this.settings.clock.monoMs() >= delivery.mayStartUntilMs;
+    const isStale = this.stalls.hasStalledSince(delivery.lease.confirmedAtMs) && delivery.lease.isStartOverdue;
     if (!delivery.isActive) {
       delivery.isGated ||= isStale;
       return null;
@@ -52,11 +52,10 @@ export class StartGate {
     const deliveries = [...this.#stale];
     const jobs = deliveries.map(({ job }) => job);
     const sentAtMs = clock.monoMs();
-    const leftMs = deliveries.reduce((least, { leaseUntilMs }) => Math.min(least, leaseUntilMs - sentAtMs), leaseMs);
+    const leftMs = deliveries.reduce((least, { lease }) => Math.min(least, lease.untilMs - sentAtMs), leaseMs);
     const outcomes = await renewAfterStall(this.storage, jobs, { leaseMs, leftMs, clock });
     for (const [i, delivery] of deliveries.entries()) {
-      // A process that stalls during every renewal must still start the jobs whose leases are certain to last.
-      delivery.mayStartUntilMs = Math.min(sentAtMs + leaseMs, clock.monoMs() + leaseMs / 2);
+      delivery.lease.allowHandler(sentAtMs);
       if (outcomes) this.loop().extended(delivery, outcomes[i]!, sentAtMs);
       else this.loop().abandon(delivery, 'shutdown'); // This releases the job, which uses no requeue.
     }

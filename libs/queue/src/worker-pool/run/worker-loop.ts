@@ -19,6 +19,7 @@ import { GroupPacer } from '../claim/group-pacer.js';
 import { PrefetchBuffer } from '../claim/prefetch-buffer.js';
 import { Turns, type Peers } from '../claim/turns.js';
 import type { DeliveryEvents } from '../delivery-events.js';
+import { DeliveryLease } from '../delivery-lease.js';
 import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
 import type { ChildStore } from '../durable/child-store.js';
@@ -272,7 +273,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   abandon(delivery: Delivery, cause: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
     if (!delivery.isActive) return;
     // The application's database is often the server that is down, so a failure in doubt says nothing about the job.
-    const reason = delivery.isInDoubt && (cause === 'timeout' || cause === 'hung') ? 'lease_lost' : cause;
+    const reason = delivery.lease.isInDoubt && (cause === 'timeout' || cause === 'hung') ? 'lease_lost' : cause;
     this.counters.zombies++;
     if (reason !== 'shutdown') this.counters.replaced++;
     delivery.abandon(reason);
@@ -286,9 +287,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   /** Applies the storage's answer to a renewal of the lease. */
   extended(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void {
     if (!delivery.isActive) return;
-    if (outcome !== 'lost') delivery.renewed(sentAtMs, this.settings.leaseMs);
+    if (outcome !== 'lost') delivery.lease.renewed(sentAtMs, this.settings.leaseMs);
     // A handler may keep working after it has committed `ctx.complete`. It needs no lease for that.
-    else if (delivery.isCompleted) delivery.renewed(sentAtMs, Infinity);
+    else if (delivery.isCompleted) delivery.lease.renewed(sentAtMs, Infinity);
     else this.abandon(delivery, 'lease_lost');
     if (outcome === 'cancel_requested') this.cancel(delivery.job);
   }
@@ -296,7 +297,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   /** The lease keeper calls this for a lease that it could not renew in time. */
   doubt(delivery: Delivery): void {
     this.#warnIfBlocked(delivery);
-    delivery.isInDoubt = true;
+    delivery.lease.doubt();
     this.stopIfInDoubt(delivery);
   }
 
@@ -414,7 +415,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 
   /** Assigns the job to an idle worker. Releases the job and returns null if it has no handler or worker, or if it must not start now. */
-  #assign(job: JobRecord, { sentAtMs, claimedAtMs }: Pick<Claim, 'sentAtMs' | 'claimedAtMs'>, isHeld: boolean): Delivery | null {
+  #assign(job: JobRecord, claim: Pick<Claim, 'sentAtMs' | 'claimedAtMs'>, isHeld: boolean): Delivery | null {
     const { settings } = this;
     const handler = this.registry.get(job.type);
     const lane = this.#lanes.get(job.queue);
@@ -429,9 +430,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const warning = job.group === undefined && this.registry.ungroupedWarning(job.type, handler.options);
     if (warning) jobLog(settings.log, job).warn(warning);
     const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
-    const delivery = new Delivery(job, handler, limits, claimedAtMs + settings.leaseMs, settings.clock, this);
-    delivery.claimedAtMs = claimedAtMs;
-    delivery.confirmedAtMs = sentAtMs;
+    const delivery = new Delivery(job, handler, limits, new DeliveryLease(settings.clock, settings.leaseMs, claim), settings.clock, this);
+    delivery.claimedAtMs = claim.claimedAtMs;
     delivery.workflow = workflowOptions(handler, settings);
     lane.busy++;
     delivery.slot = this.#active.push(delivery) - 1;
@@ -452,12 +452,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.#warnIfBlocked(delivery);
   }
 
-  /** In an outage, a delivery is in doubt before its lease expires. Any other delivery outlasts its lease only if timers could not run. */
-  #warnIfBlocked(delivery: Delivery): void {
-    const { job, leaseUntilMs, isInDoubt } = delivery;
-    const { clock, leaseMs, deliveryEvents } = this.settings;
-    if (isInDoubt || !leasesExpire(this.storage.capabilities) || clock.monoMs() <= leaseUntilMs) return;
-    delivery.wasBlocked = true;
+  #warnIfBlocked({ job, lease }: Delivery): void {
+    const { leaseMs, deliveryEvents } = this.settings;
+    if (!leasesExpire(this.storage.capabilities) || !lease.detectBlock()) return;
     const message =
       `${jobLabel(job)} outlasted its lease of ${leaseMs} ms because the event loop was blocked or the process was suspended, ` +
       "so another worker may take the job. Move blocking code to a handler module with runIn: 'thread', or raise leaseMs";

@@ -1,6 +1,7 @@
 import { InvalidArgumentError, LIMITS, systemClock, type JobRecord } from '@orchd/storage';
 import { silentLog } from '../../logging/log.js';
 import { DeliveryEvents } from '../delivery-events.js';
+import { DeliveryLease } from '../delivery-lease.js';
 import { Delivery, type DeliveryHost } from '../delivery.js';
 import { until } from '../pool.fixture.js';
 import type { FromSandbox, ToSandbox } from './child-side/protocol.js';
@@ -49,7 +50,14 @@ it('a context call from a sandbox gets the result or the error of the pool', asy
   const host = { calls: { half }, events: new DeliveryEvents() } as unknown as DeliveryHost;
   const handler = { type: 'job', target: new URL('file:///job.mjs'), runIn: 'process', options: {} } as const;
   const job = { payload: 'null', attempts: 0 } as JobRecord;
-  const delivery = new Delivery(job, handler, { silenceMs: Infinity, timeMs: 0 }, Infinity, systemClock, host);
+  const delivery = new Delivery(
+    job,
+    handler,
+    { silenceMs: Infinity, timeMs: 0 },
+    new DeliveryLease(systemClock, Infinity, { sentAtMs: 0, claimedAtMs: 0 }),
+    systemClock,
+    host,
+  );
   const running = runner.run(delivery);
   sandbox.send({ kind: 'loaded', hasSchemas: false });
   await until(() => delivery.state === 'running', 'the job to start');

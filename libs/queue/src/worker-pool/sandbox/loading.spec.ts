@@ -3,6 +3,7 @@ import type { JobRecord } from '@orchd/storage';
 import { ManualClock } from '@orchd/storage/testing';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { DeliveryEvents } from '../delivery-events.js';
+import { DeliveryLease } from '../delivery-lease.js';
 import { Delivery, type DeliveryHost } from '../delivery.js';
 import { LoadFailures } from './load-failures.js';
 import type { SandboxPoolSettings } from './sandbox-pool.js';
@@ -61,7 +62,8 @@ describe('Threads and processes that load their module', () => {
   const loading = (): Puppet[] => puppets.filter(({ isLoading }) => isLoading);
 
   function deliver(to: RegisteredHandler): Delivery {
-    const delivery = new Delivery({ payload: 'null', attempts: 0 } as JobRecord, to, { silenceMs: 200, timeMs: 0 }, Infinity, clock, {
+    const lease = new DeliveryLease(clock, Infinity, { sentAtMs: 0, claimedAtMs: 0 });
+    const delivery = new Delivery({ payload: 'null', attempts: 0 } as JobRecord, to, { silenceMs: 200, timeMs: 0 }, lease, clock, {
       events: new DeliveryEvents(),
     } as unknown as DeliveryHost);
     void runner.run(delivery).catch(() => undefined);

@@ -28,7 +28,7 @@ export class StopWriter {
 
   /** Does nothing if the lease was lost for another reason. */
   recordOutage(delivery: Delivery): void {
-    const save = delivery.isInDoubt && !delivery.wasBlocked && this.#recorder(delivery, 'outage');
+    const save = delivery.lease.isInDoubt && !delivery.lease.wasBlocked && this.#recorder(delivery, 'outage');
     if (save) this.pending.tryInBackground(save);
   }
 

@@ -52,7 +52,7 @@ export class LeaseKeeper extends PeriodicService {
     for (const delivery of this.loop.active()) if (delivery.cancelRequested && !delivery.steps?.isBusy) delivery.stopCancelled();
     if (this.#inFlight) return;
     const dueMs = nowMs + (this.settings.leaseMs * 2) / 3 + this.intervalMs() / 2;
-    const due = this.loop.active().filter((delivery) => delivery.leaseUntilMs <= dueMs || isProgressDue(delivery, nowMs));
+    const due = this.loop.active().filter((delivery) => delivery.lease.untilMs <= dueMs || isProgressDue(delivery, nowMs));
     if (due.length > 0) void this.#extend(due, nowMs);
   }
 
@@ -93,7 +93,7 @@ export class LeaseKeeper extends PeriodicService {
     const marginMs = this.intervalMs() * (1 + TOLERANCE);
     for (const delivery of this.loop.active()) {
       // At the start gate, a failed renewal releases the job, whereas doubt would cost it a requeue.
-      if (!delivery.isGated && delivery.leaseUntilMs - marginMs <= nowMs) this.loop.doubt(delivery);
+      if (!delivery.isGated && delivery.lease.untilMs - marginMs <= nowMs) this.loop.doubt(delivery);
     }
   }
 }
