@@ -46,7 +46,17 @@ it('gives a step half a lease to start, even if the lease has run out', () => {
   clock.advance(LEASE_MS);
   lease.allowStep();
   clock.advance(LEASE_MS / 2 - 1);
-  expect(lease.isStartOverdue).toBe(false);
+  expect(lease.isStepOverdue).toBe(false);
   clock.advance(1);
-  expect(lease.isStartOverdue).toBe(true);
+  expect(lease.isStepOverdue).toBe(true);
+});
+
+it('allows no ordinary renewal while it is prolonged, and remembers each unanswered one', () => {
+  expect([lease.startRenewal(), lease.startRenewal()]).toEqual([true, true]);
+  lease.setProlonged(true);
+  expect(lease.startRenewal()).toBe(false);
+  lease.finishRenewal();
+  expect(lease.isRenewing).toBe(true);
+  lease.finishRenewal();
+  expect(lease.isRenewing).toBe(false);
 });

@@ -1,11 +1,19 @@
 import type { Clock } from '@orchd/storage/core';
+import type { StallWatch } from '@orchd/storage/internal';
 
 /** What a worker knows about the lease of one delivery (R8). Timestamps are monotonic milliseconds. */
 export class DeliveryLease {
   #untilMs: number;
+  /**
+   * When the last claim or renewal that the storage granted was sent. Unlike `untilMs`, this cannot be wrong if the process was frozen
+   * while the reply to its claim was on the way.
+   */
   #confirmedAtMs: number;
-  /** Until this time, the last check of the lease allows the handler or a step to start. */
-  #mayStartUntilMs = -Infinity;
+  /** Until these times, the last checks of the lease allow the handler and a step to start. */
+  #handlerUntilMs = -Infinity;
+  #stepUntilMs = -Infinity;
+  #isProlonged = false;
+  #openRenewals = 0;
   #isInDoubt = false;
   #wasBlocked = false;
 
@@ -23,14 +31,6 @@ export class DeliveryLease {
     return this.#untilMs;
   }
 
-  /**
-   * When the last claim or renewal that the storage granted was sent. Unlike `untilMs`, this cannot be wrong if the process was frozen
-   * while the reply to its claim was on the way.
-   */
-  get confirmedAtMs(): number {
-    return this.#confirmedAtMs;
-  }
-
   /** Whether the lease could not be renewed in time, so that another worker may have the job by now. */
   get isInDoubt(): boolean {
     return this.#isInDoubt;
@@ -41,8 +41,28 @@ export class DeliveryLease {
     return this.#wasBlocked;
   }
 
-  get isStartOverdue(): boolean {
-    return this.clock.monoMs() >= this.#mayStartUntilMs;
+  get isStepOverdue(): boolean {
+    return this.clock.monoMs() >= this.#stepUntilMs;
+  }
+
+  /** Whether an ordinary renewal is unanswered. The storage may apply it after a longer one, and so shorten the lease again. */
+  get isRenewing(): boolean {
+    return this.#openRenewals > 0;
+  }
+
+  /** Holds back the ordinary renewals while the job waits for a longer lease at the start gate. */
+  setProlonged(isProlonged: boolean): void {
+    this.#isProlonged = isProlonged;
+  }
+
+  /** Returns false if no ordinary renewal may be sent. Otherwise, call `finishRenewal` after the answer. */
+  startRenewal(): boolean {
+    if (!this.#isProlonged) this.#openRenewals++;
+    return !this.#isProlonged;
+  }
+
+  finishRenewal(): void {
+    this.#openRenewals--;
   }
 
   /** Records a renewal that the storage has granted. */
@@ -65,13 +85,24 @@ export class DeliveryLease {
     return (this.#wasBlocked = true);
   }
 
-  /** A process that stalls during every renewal must still start the jobs whose leases are certain to last. */
-  allowHandler(sentAtMs: number): void {
-    this.#mayStartUntilMs = Math.min(sentAtMs + this.leaseMs, this.clock.monoMs() + this.leaseMs / 2);
+  /** @param hasWaited Whether the job waits at the start gate, where its lease can also run out because an answer is slow. */
+  isStaleForHandler(stalls: StallWatch, hasWaited: boolean): boolean {
+    const isSuspect = stalls.hasStalledSince(this.#confirmedAtMs) || (hasWaited && this.clock.monoMs() >= this.#untilMs);
+    return isSuspect && this.clock.monoMs() >= this.#handlerUntilMs;
+  }
+
+  /** @param stalls It is absent if leases do not expire. */
+  isStaleForStep(stalls?: StallWatch): boolean {
+    return this.clock.monoMs() >= this.#confirmedAtMs + this.leaseMs || stalls?.hasStalledSince(this.#confirmedAtMs) === true;
+  }
+
+  /** A process that stalls during every renewal must still start the jobs whose leases are certain to last for `leftMs`. */
+  allowHandler(leftMs: number): void {
+    this.#handlerUntilMs = this.clock.monoMs() + Math.min(leftMs, this.leaseMs / 2);
   }
 
   /** A step must start even if every renewal takes longer than the lease. */
   allowStep(): void {
-    this.#mayStartUntilMs = Math.max(this.#confirmedAtMs + this.leaseMs, this.clock.monoMs() + this.leaseMs / 2);
+    this.#stepUntilMs = Math.max(this.#confirmedAtMs + this.leaseMs, this.clock.monoMs() + this.leaseMs / 2);
   }
 }

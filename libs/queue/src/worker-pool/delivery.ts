@@ -1,4 +1,5 @@
 import { inCleanContext, LIMITS, type Clock, type InvalidArgumentError, type JobRecord } from '@orchd/storage/core';
+import type { StallWatch } from '@orchd/storage/internal';
 import { JobSuspended } from '../handler/durable-context.js';
 import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
@@ -82,7 +83,7 @@ export class Delivery implements ContextPort {
   /** True from the start of a batch handler's middleware until the job's batch is certain to be called. */
   awaitsBatch = false;
   /** The pool's `StartGate`, or null if leases do not expire. */
-  gate: { wait(delivery: Delivery): Promise<void> | null } | null = null;
+  gate: { readonly stalls: StallWatch; wait(delivery: Delivery): Promise<void> | null } | null = null;
   /** Whether the handler's start waits for a renewal. It stays true if the delivery is abandoned during that wait. */
   isGated = false;
   /** When the reply to the claim arrived. */
@@ -152,7 +153,7 @@ export class Delivery implements ContextPort {
   }
 
   get isStartOverdue(): boolean {
-    return this.gate !== null && this.lease.isStartOverdue;
+    return this.gate !== null && this.lease.isStepOverdue;
   }
 
   /** A job that waits at the gate has not run, so neither the stall nor the wait counts against its limits. */

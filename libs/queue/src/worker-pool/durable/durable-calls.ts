@@ -231,11 +231,16 @@ export class DurableCallHandler {
 
   /** Unless it is forced to, it asks the storage only if the lease could have expired, for example because the process was frozen. */
   async #confirmLease(delivery: Delivery, force = false): Promise<void> {
-    const { clock, leaseMs } = this.settings;
+    const { lease, gate } = delivery;
+    const renew = (): Promise<void> => this.#retrying(delivery, () => this.#renewLease(delivery));
     assertActive(delivery);
-    if (force || clock.monoMs() >= delivery.lease.confirmedAtMs + leaseMs) await this.#retrying(delivery, () => this.#renewLease(delivery));
-    while (delivery.lease.isInDoubt) await this.#retrying(delivery, () => this.#renewLease(delivery));
-    delivery.lease.allowStep();
+    if (force || lease.isStaleForStep(gate?.stalls)) {
+      await renew();
+      // A second late answer is accepted, or a slow storage would stop every workflow.
+      if (gate && lease.isStaleForStep(gate.stalls)) await renew();
+    }
+    while (lease.isInDoubt) await renew();
+    lease.allowStep();
   }
 
   /** Throws if the lease is lost, or if the job was cancelled and has no clean-up. */

@@ -1,12 +1,16 @@
-import type { ExtendOutcome, StorageAdapter } from '@orchd/storage/core';
+import { LIMITS, type ExtendOutcome, type StorageAdapter } from '@orchd/storage/core';
 import { renewAfterStall, StallWatch } from '@orchd/storage/internal';
 import { nextTurn } from '../../real-timers.js';
 import type { Delivery, DeliveryHost } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
 
+/** After a late answer, the next renewal lasts this multiple of the delay, up to `MAX_LEASES`. */
+const DELAYS = 3;
+const MAX_LEASES = 20;
+
 /** What the gate needs from the worker loop. */
 export interface GatedLoop extends Pick<DeliveryHost, 'abandon'> {
-  extended(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void;
+  extended(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number, leaseMs: number): void;
 }
 
 /**
@@ -17,6 +21,9 @@ export class StartGate {
   readonly stalls: StallWatch;
   readonly #stale = new Set<Delivery>();
   #renewal: Promise<void> | null = null;
+  /** The duration of the next renewal, if the last one took longer than an ordinary lease. */
+  #longLeaseMs: number | null = null;
+  #hasWarned = false;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -32,15 +39,16 @@ export class StartGate {
    */
   wait(delivery: Delivery): Promise<void> | null {
     if (delivery.isGated && delivery.cancelRequested) this.loop().abandon(delivery, 'cancelled');
-    const isStale = this.stalls.hasStalledSince(delivery.lease.confirmedAtMs) && delivery.lease.isStartOverdue;
+    const isStale = delivery.lease.isStaleForHandler(this.stalls, delivery.isGated);
     if (!delivery.isActive) {
       delivery.isGated ||= isStale;
       return null;
     }
-    if (isStale) {
-      this.#stale.add(delivery);
-      this.#renewal ??= this.#renew();
-    }
+    if (isStale) this.#renewal ??= this.#renew();
+    // A fresh lease would not outlast the next late answer either.
+    const isProlonged = this.#renewal !== null && this.#longLeaseMs !== null;
+    if (isStale || isProlonged) this.#stale.add(delivery);
+    delivery.lease.setProlonged(isProlonged);
     delivery.setGated(this.#renewal !== null);
     return this.#renewal;
   }
@@ -51,15 +59,36 @@ export class StartGate {
     await nextTurn();
     const deliveries = [...this.#stale];
     const jobs = deliveries.map(({ job }) => job);
-    const sentAtMs = clock.monoMs();
+    const [sentAtMs, sentAt] = [clock.monoMs(), clock.wallMs()];
     const leftMs = deliveries.reduce((least, { lease }) => Math.min(least, lease.untilMs - sentAtMs), leaseMs);
-    const outcomes = await renewAfterStall(this.storage, jobs, { leaseMs, leftMs, clock });
+    const askedMs = this.#longLeaseMs ?? leaseMs;
+    const grantedMs = deliveries.map(({ lease }) => (lease.isRenewing ? leaseMs : askedMs));
+    const outcomes = await renewAfterStall(this.storage, jobs, { leaseMs: askedMs, leftMs, clock });
+    const tookMs = clock.monoMs() - sentAtMs;
+    // The monotonic clock can stop while a machine sleeps.
+    const delayMs = Math.max(tookMs, clock.wallMs() - sentAt);
+    if (outcomes) this.#adaptTo(delayMs);
     for (const [i, delivery] of deliveries.entries()) {
-      delivery.lease.allowHandler(sentAtMs);
-      if (outcomes) this.loop().extended(delivery, outcomes[i]!, sentAtMs);
+      // At most one lease is counted, so that ordinary renewals shorten a longer one soon after the handler has started.
+      const lastsMs = Math.min(grantedMs[i]! - delayMs, leaseMs);
+      delivery.lease.allowHandler(lastsMs);
+      if (outcomes) this.loop().extended(delivery, outcomes[i]!, sentAtMs, tookMs + lastsMs);
       else this.loop().abandon(delivery, 'shutdown'); // This releases the job, which uses no requeue.
     }
     this.#stale.clear();
     this.#renewal = null;
+  }
+
+  #adaptTo(delayMs: number): void {
+    const { leaseMs, log } = this.settings;
+    const longestMs = Math.min(MAX_LEASES * leaseMs, LIMITS.durationMs);
+    if (this.#longLeaseMs === longestMs && delayMs >= longestMs && !this.#hasWarned) {
+      this.#hasWarned = true;
+      log.warn(
+        `jobs cannot start, because this process is repeatedly frozen for more than ${MAX_LEASES} leases of ${leaseMs} ms. ` +
+          'Run the workers as in docs/guides/short-lived-workers.md, or raise leaseMs',
+      );
+    }
+    this.#longLeaseMs = delayMs < leaseMs ? null : Math.min(Math.ceil(DELAYS * delayMs), longestMs);
   }
 }

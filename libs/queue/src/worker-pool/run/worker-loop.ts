@@ -285,9 +285,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 
   /** Applies the storage's answer to a renewal of the lease. */
-  extended(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void {
+  extended(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number, leaseMs = this.settings.leaseMs): void {
     if (!delivery.isActive) return;
-    if (outcome !== 'lost') delivery.lease.renewed(sentAtMs, this.settings.leaseMs);
+    if (outcome !== 'lost') delivery.lease.renewed(sentAtMs, leaseMs);
     // A handler may keep working after it has committed `ctx.complete`. It needs no lease for that.
     else if (delivery.isCompleted) delivery.lease.renewed(sentAtMs, Infinity);
     else this.abandon(delivery, 'lease_lost');

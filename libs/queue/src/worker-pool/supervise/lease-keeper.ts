@@ -53,17 +53,18 @@ export class LeaseKeeper extends PeriodicService {
     if (this.#inFlight) return;
     const dueMs = nowMs + (this.settings.leaseMs * 2) / 3 + this.intervalMs() / 2;
     const due = this.loop.active().filter((delivery) => delivery.lease.untilMs <= dueMs || isProgressDue(delivery, nowMs));
-    if (due.length > 0) void this.#extend(due, nowMs);
+    void this.#extend(due, nowMs);
   }
 
   /** Renews every lease of this process now. Resolves with false if the storage call failed. */
   async extendAll(): Promise<boolean> {
     await this.#inFlight;
-    const active = this.loop.active();
-    return active.length === 0 || this.#extend(active, this.clock.monoMs());
+    return this.#extend(this.loop.active(), this.clock.monoMs());
   }
 
-  #extend(deliveries: readonly Delivery[], nowMs: number): Promise<boolean> {
+  #extend(due: readonly Delivery[], nowMs: number): Promise<boolean> {
+    const deliveries = due.filter(({ lease }) => lease.startRenewal());
+    if (deliveries.length === 0) return Promise.resolve(true);
     this.#wasBlocked = false;
     const requests = deliveries.map((delivery) => extendRequest(delivery, nowMs));
     requests.forEach(({ progress }, i) => {
@@ -82,7 +83,10 @@ export class LeaseKeeper extends PeriodicService {
         requests.forEach((request, i) => deliveries[i]!.progress.putBack(request));
         return false;
       })
-      .finally(() => (this.#inFlight = null));
+      .finally(() => {
+        this.#inFlight = null;
+        for (const { lease } of deliveries) lease.finishRenewal();
+      });
     this.#inFlight = work;
     return work;
   }
