@@ -32,7 +32,8 @@ export interface JobFilter {
   readonly text?: string;
   /**
    * The first line of the last error of the job or its failing step, cut to 300 characters, equals this pattern. `…` is a wildcard. If the
-   * pattern ends in a `Response:` line, as the message of a Nest exception can, the error must match that line too.
+   * pattern ends in a `Response:` line, as the message of a Nest exception can, the error must match that line too. A job without an
+   * error matches no pattern, unless it is dead.
    */
   readonly error?: string;
   /** The first line of that error equals none of these patterns. A pattern's `Response:` line is ignored. */
@@ -49,7 +50,8 @@ export interface SplitFilter {
 
 /** The API groups errors by this many characters of their first line. */
 const ERROR_LENGTH = 300;
-const RESPONSE_LINE = /\nResponse: [^\n]*$/;
+/** orchd appends these lines to messages, and a program may pass a whole message as a pattern. */
+const ADDED_LINE = /\n(Response|Hint): [^\n]*$/;
 const WAIT_REASONS = ['time', 'group', 'children', 'signal'];
 
 /** Throws `invalid_argument` for an unknown or invalid field. The storage validates its own part. */
@@ -125,15 +127,17 @@ function searchedText(job: JobRecord): string {
   return failure?.step === undefined ? own : `${own}\n${failure.step}\n${failure.error}`;
 }
 
-/** A `Response:` line narrows `error` but not `exceptErrors`, so that both select fewer jobs in case of doubt. */
+/** An added line narrows `error` but not `exceptErrors`, so that both select fewer jobs in case of doubt. */
 function errorTest(field: 'error' | 'exceptErrors', pattern: string): JobTest {
   if (typeof pattern !== 'string') throw new InvalidArgumentError(field, 'must be a string');
-  const hasResponse = RESPONSE_LINE.test(pattern);
-  const matchesFirstLine = linesTest(hasResponse ? firstLine(pattern) : pattern);
-  const matchesMessage = hasResponse && field === 'error' ? linesTest(pattern) : () => true;
+  const hasAddedLine = ADDED_LINE.test(pattern);
+  const matchesFirstLine = linesTest(hasAddedLine ? firstLine(pattern) : pattern);
+  const matchesMessage = hasAddedLine && field === 'error' ? linesTest(pattern) : () => true;
   return (job) => {
-    const message = lastFailure(job)?.error ?? job.error?.message ?? '';
-    return matchesFirstLine(firstLine(message)) && matchesMessage(message);
+    const message = lastFailure(job)?.error ?? job.error?.message;
+    // An empty pattern, as from an unset variable, must not select the jobs that have never failed.
+    if (message === undefined && field === 'error' && job.state !== 'dead') return false;
+    return matchesFirstLine(firstLine(message ?? '')) && matchesMessage(message ?? '');
   };
 }
 
