@@ -89,7 +89,6 @@ export class Recovery {
       const offset = this.#unproven[0]?.offset;
       this.#result.unproven = offset === undefined ? undefined : { segment, offset, bytes: image.bytes.subarray(offset, end) };
       await this.#yield(image.fileBytes);
-      if (this.#result.torn) break;
     }
     if (oldest > this.#result.cleaned + 1) {
       this.#fail(oldest, 0, `the log should start with segment ${this.#result.cleaned + 1}, so older segments are missing`);
@@ -176,11 +175,11 @@ export class Recovery {
       }
       dropped++;
     }
+    // A bad header proves nothing yet. `#acceptHeader` decides next whether it is damaged or was never completed.
     if (later !== undefined) {
       const header = await readHeader(this.fs, this.folder, later);
       const successor = segmentName(later);
       if (header !== 'bad') this.#fail(image.segment, offset, `record ${record} is damaged: ${successor} was created after it was synced`);
-      this.#result.cutShort = later;
     }
     const bytes = image.bytes.subarray(offset, image.endOfContent(offset));
     this.#result.torn = { segment: image.segment, offset, bytes, validBatchesDropped: dropped };

@@ -159,6 +159,14 @@ describe('opening rejects', () => {
     await expectRefusal(machine, 2, 'the header is damaged');
   });
 
+  it.each([1, 2])('damage at the end of segment %i if the header of the next one is damaged too', async (segment) => {
+    const machine = await threeBoots();
+    const last = batchOffsets(machine.bytesOfSegment(segment)).at(-1)!;
+    machine.damage(segment, (bytes) => void (bytes[last + 20]! ^= 1));
+    machine.damage(segment + 1, (bytes) => void (bytes[20]! ^= 1));
+    await expectRefusal(machine, segment + 1, 'the header is damaged');
+  });
+
   it('damage in a segment that has a successor, even if no later batch refers to it', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
