@@ -17,7 +17,7 @@ export { renewAfterStall } from './outage/renew-after-stall.js';
 export { StallWatch } from './outage/stall-watch.js';
 export { claimForWorker } from './stream/claim-for-worker.js';
 export { createStorageFor } from './storage.factory.js';
-export { duration, folder, integer, oneOf, onOff, plainText } from './settings/setting-text.js';
+export { duration, entriesOf, folder, integer, oneOf, onOff, plainText } from './settings/setting-text.js';
 export { BadSetting, environmentName, missingUrlFileWarning, readVariable, withFlags } from './settings/setting-text.js';
 export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';

@@ -79,7 +79,7 @@ function parseUrl(text: string, source: string): URL {
 /** The variable may be shared with the service, and then holds a list of tokens that may have names and scopes. The first is used. */
 function parseToken(text: string): string {
   const token = bareText(text)
-    .split(/[,\n]/)[0]!
+    .split(/[,\n]/, 1)[0]!
     .replace(/^[^:]+:(?:(?:read|enqueue|work|operate)\+?)+:/, '')
     .replaceAll(/[\s\p{Cf}]/gu, '');
   if (/[^!-~]/.test(token)) throw new UsageError('the API token must contain only ASCII characters');

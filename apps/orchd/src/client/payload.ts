@@ -1,4 +1,3 @@
-import { buffer } from 'node:stream/consumers';
 import { UsageError } from '../cli/command-error.js';
 import { decodeText } from '../cli/input.js';
 import { warn } from '../cli/output.js';
@@ -10,11 +9,25 @@ const TEXT_ADVICE = `. Write a string as '"text"', and read a file with - < FILE
 const TOKENS = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|-?\d[\d.eE+-]*|[{}]/g;
 /** A double that is printed with this many significant digits is read back unchanged. */
 const DOUBLE_DIGITS = 17;
+/** This leaves room for the largest request, even if it is indented or in UTF-16. */
+const MAX_INPUT_MIB = 64;
 
 /** Reads the payload, or another JSON argument. Throws a `UsageError` for anything that would reach the handler with another value. */
 export async function readPayload(operand: string | undefined, name = 'payload'): Promise<unknown> {
   if (operand === undefined) return undefined;
-  return parsePayload(operand === '-' ? decodeText(await buffer(process.stdin), `${name}:`) : operand, name);
+  return parsePayload(operand === '-' ? decodeText(await readInput(name), `${name}:`) : operand, name);
+}
+
+async function readInput(name: string): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > MAX_INPUT_MIB * 2 ** 20)
+      throw new UsageError(`${name}: the input exceeds ${MAX_INPUT_MIB} MiB. To add one job per row, use orchd enqueue --file`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }
 
 export async function parsePayload(text: string, name = 'payload', textAdvice = TEXT_ADVICE): Promise<unknown> {

@@ -67,6 +67,12 @@ export const needsHigherCap = ignoredIf(
 export const appliesOnEnqueue: Caveat = ({ role }) =>
   role === 'worker' ? 'has no effect on jobs that other processes enqueue; set it on the processes with the role api' : null;
 
+/** A key may contain these characters, so such a path is not rejected. */
+export const needsCommas: Caveat = ({ redact }) =>
+  redact.some((path) => /[;|"'，]/.test(path))
+    ? 'has a path with a quote or another separator, which probably masks nothing; separate the paths with commas only'
+    : null;
+
 /** Catches a duration below one second without a unit, in a flag whose name does not say that it is in milliseconds. */
 export function durationNeedsUnit(pattern: RegExp): Caveat {
   return (_settings, text) => {

@@ -11,7 +11,16 @@ import {
   QUEUE_PATTERN,
   STORAGE_KINDS,
 } from '@orchd/storage';
-import { BadSetting, duration, folder, integer, rephrased, type SettingParser, type StorageFlags } from '@orchd/storage/internal';
+import {
+  BadSetting,
+  duration,
+  entriesOf,
+  folder,
+  integer,
+  rephrased,
+  type SettingParser,
+  type StorageFlags,
+} from '@orchd/storage/internal';
 import { isModulePath, type HttpHost, type QueueSetting, type Settings } from './settings.js';
 
 export const folderOrNone: SettingParser<string | null> = (text, asWritten) => (text === '' ? null : folder(text, asWritten));
@@ -143,7 +152,7 @@ function eachOf<T>(text: string, parse: SettingParser<T>): T[] {
   return values;
 }
 
-const HTTP_HOST = /^((?:[*][.])?[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(?::([0-9]{1,5}))?$/;
+const HTTP_HOST = /^((?:[*][.])?\w(?:[\w.-]*\w)?|\[[0-9A-Fa-f:.]+\])(?::([0-9]{1,5}))?$/;
 
 /** Parses `host[:port],...`. An IPv6 address goes in brackets, as in a URL, and `*.name` matches all subdomains. */
 export const httpHosts: SettingParser<readonly HttpHost[]> = (text) => {
@@ -170,7 +179,7 @@ const MAX_SECRET_MIB = 6;
 
 /** Parses `[NAME:SCOPE+SCOPE:]TOKEN,...`. A line break also separates tokens, which suits a file. */
 export const tokens: SettingParser<readonly ApiToken[]> = (text) => {
-  const parsed = text === '' ? [] : text.split(/,\s*|\n\s*/).map((item) => parseToken(item.trim()));
+  const parsed = text === '' ? [] : Array.from(entriesOf(text, /[,\n]\s*/g), (item) => parseToken(item.trim()));
   return validated(parsed, assertTokens, 'each named token ');
 };
 

@@ -17,6 +17,7 @@ import {
   durationNeedsUnit,
   needsAnyWorkers,
   needsBuiltInStorage,
+  needsCommas,
   needsDataDir,
   needsHealthCheck,
   needsHigherCap,
@@ -69,7 +70,7 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
     secret: true,
     help: 'bearer tokens that requests must send, as [name:scope+scope:]token,...; scopes: read, enqueue, work, operate',
   },
-  redact: { ...list(redactPaths), help: 'JSON paths to mask for tokens without operate' },
+  redact: { ...list(redactPaths), help: 'JSON paths to mask for tokens without operate', caveats: [needsCommas] },
   // A proxy returns 502 when it reuses a connection that the server has just closed. Load balancers keep idle connections for 600 s (Google
   // Cloud), 350 s (AWS NLB), 300 s (Oracle), 240 s (Azure) or 60 s (AWS ALB and nginx).
   keepAliveMs: { ...time(1000, DAY_MS), default: '620000', help: "how long idle connections stay open; must exceed your proxy's timeout" },

@@ -31,6 +31,8 @@ describe('a setting that has no effect', () => {
     ['--storage redis', { ORCHD_REDIS_URL: 'redis://host', ORCHD_REDIS_URL_FILE: '/nowhere' }, /^ORCHD_REDIS_URL_FILE .*not exist/],
     ['', { ORCHD_API_TOKEN_FILE: '' }, /^ORCHD_API_TOKEN_FILE .*empty/],
     ['--handlers=', {}, /^--handlers .*empty/],
+    ['', { ORCHD_REDACT: 'password;ssn' }, /^ORCHD_REDACT .*with commas/],
+    ['', { ORCHD_REDACT: '"password","ssn"' }, /^ORCHD_REDACT .*with commas/],
     ['--lock-wait 30', {}, /^--lock-wait .*milliseconds; write 30s/],
     ['--queues mail@10/60,sms', {}, /^--queues .*milliseconds; write 60s/],
   ])('gets one warning without any secret: %s %j', (line, environment, expected) => {
@@ -41,6 +43,7 @@ describe('a setting that has no effect', () => {
   it.each([
     ['--storage redis --redis-prefix p --role api --max-attempts 3', {}],
     ['--queues a:1@10/1000,b --workers 8 --threads 9 --lock-wait 0', {}],
+    ['--http-allow api_server:8000,*.my_stack', { ORCHD_REDACT: '"password, card.number"' }],
     ['--workers 2 --workers 2', { ORCHD_WORKERS: '2' }],
     ['--storage redis', { ORCHD_DATA_DIR: '/data' }],
     ['--port 1', { ORCHD_PORT: 'tcp://10.0.0.1:80' }],

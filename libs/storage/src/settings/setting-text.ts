@@ -11,6 +11,16 @@ export function bareText(text: string): string {
   return QUOTED.exec(trimmed)?.[2]?.trim() ?? trimmed;
 }
 
+/** Splits a list one entry at a time, so that a wrong file of any size is rejected at its first invalid entry. */
+export function* entriesOf(text: string, separator: RegExp): Generator<string> {
+  let start = 0;
+  for (const match of text.matchAll(separator)) {
+    yield text.slice(start, match.index);
+    start = match.index + match[0].length;
+  }
+  yield text.slice(start);
+}
+
 /** Formats a rejected value for an error message. A URL with a password is hidden, in case it was put in the wrong setting. */
 export function shownText(text: string): string {
   if (/:.*@/s.test(text)) return 'a value that is not shown';
