@@ -163,7 +163,11 @@ describe('a job of type http', () => {
     const service = await orchd.start({ flags: ['--http-allow', server.host, '--hb-timeout-ms', '100'] });
     expect(await run(service, { url: server.url })).toMatchObject({ requeues: 0, starts: 1, result: { body: 'late' } });
     const cut = await run(service, { url: server.url, timeout_ms: 50 }, 'dead');
-    expect(cut).toMatchObject({ attempts: 3, requeues: 0, error: { code: 'failed', message: 'no complete response within 50 ms' } });
+    expect(cut).toMatchObject({
+      attempts: 3,
+      requeues: 0,
+      error: { code: 'failed', message: expect.stringMatching(/^no complete response within 50 ms\n/) },
+    });
   });
 
   it('follows a redirect to another allowed host without the credentials, and fails at once if the host is not allowed', async () => {

@@ -2,7 +2,7 @@ import { Logger, Module, type DynamicModule, type Provider } from '@nestjs/commo
 import { HandlerRegistry } from '@orchd/queue';
 import { systemClock } from '@orchd/storage';
 import { CpuHandler } from './cpu/cpu.handler.js';
-import { HTTP_ALLOW, HttpHandler } from './http/http.handler.js';
+import { ATTEMPT_TIMEOUT, HTTP_ALLOW, HttpHandler } from './http/http.handler.js';
 import type { Settings } from '../config/settings.js';
 import { registerUserHandlers } from './user-handlers.js';
 import { SIMULATION_CLOCK, SIMULATION_OPTIONS, SIMULATION_RANDOM, SimulatedHandler, simulationOptions } from './simulated.handler.js';
@@ -26,6 +26,7 @@ export class HandlersModule {
     const userHandlers = (registry: HandlerRegistry) => handlers && registerUserHandlers(handlers, registry, new Logger('handlers'));
     const providers: Provider[] = [
       { provide: HTTP_ALLOW, useValue: httpAllow },
+      { provide: ATTEMPT_TIMEOUT, useValue: settings.timeoutMs },
       { provide: SIMULATION_OPTIONS, useValue: simulationOptions(settings) },
       { provide: USER_HANDLERS, inject: [HandlerRegistry], useFactory: userHandlers },
     ];

@@ -31,7 +31,7 @@ export const checkHttpPayload: Check = (payload, problems, path) => {
 };
 
 /** Returns the request that a payload describes, or its first problem. The default method is POST if there is a body. */
-export function readHttpPayload(payload: unknown): HttpPayload | PayloadProblem {
+export function readHttpPayload(payload: unknown, jobKey = ''): HttpPayload | PayloadProblem {
   if (typeof payload !== 'object' || payload === null || Array.isArray(payload))
     return { field: '', problem: 'must be an object with a url' };
   const unknown = Object.keys(payload).find((name) => !FIELDS.has(name));
@@ -49,7 +49,7 @@ export function readHttpPayload(payload: unknown): HttpPayload | PayloadProblem 
   const named = readHeaders(headers);
   if (typeof named === 'string') return { field: 'headers', problem: named };
   const isText = typeof body === 'string' || body === null;
-  const defaults = { 'user-agent': `orchd/${VERSION}`, ...(!isText && { 'content-type': 'application/json' }) };
+  const defaults = { 'user-agent': `orchd/${VERSION}`, 'orchd-job-key': jobKey, ...(!isText && { 'content-type': 'application/json' }) };
   const own = new Set(Object.keys(named).map((name) => name.toLowerCase()));
   const missing = Object.entries(defaults).filter(([name]) => !own.has(name));
   return { method, url: address, headers: { ...Object.fromEntries(missing), ...named }, body, timeoutMs: timeoutMs as number };

@@ -1,6 +1,7 @@
 import { Inject } from '@nestjs/common';
 import { DiscardJob, JobHandler, retryAfterMs, SnoozeJob, type Handler, type Job, type WorkflowContext } from '@orchd/queue';
 import { systemClock } from '@orchd/storage';
+import { createHash } from 'node:crypto';
 import type { HttpHost } from '../../config/settings.js';
 import { HeartbeatTicker } from '../heartbeat-ticker.js';
 import { HTTP, readHttpPayload, type HttpPayload } from './http-payload.js';
@@ -8,6 +9,8 @@ import { OutboundRefusal } from './outbound-rules.js';
 import { refusalText, sendRequest, type OutboundResponse } from './send-request.js';
 
 export const HTTP_ALLOW = Symbol('HTTP_ALLOW');
+/** The service's time limit for an attempt, or 0 for none. */
+export const ATTEMPT_TIMEOUT = Symbol('ATTEMPT_TIMEOUT');
 
 const BEAT_MS = 10;
 const BUSY = new Set([429, 503]);
@@ -15,6 +18,9 @@ const BUSY = new Set([429, 503]);
 const TRANSIENT = new Set([408, 425, 429]);
 /** A requested delay is honored without charging an attempt, but only this many times. */
 const MAX_SNOOZES = 20;
+/** A long response is read for only this share of the attempt's time limit, because exceeding it would repeat the request. */
+const READING_SHARE = 0.8;
+const TIMEOUT_HINT = "Hint: To wait longer, raise payload.timeout_ms. The job's own timeout_ms does not extend the request.";
 
 /**
  * Sends an HTTP request to a host in `--http-allow`. A 2xx response completes the job, and a permanent 4xx makes it dead at once. Anything
@@ -24,12 +30,15 @@ const MAX_SNOOZES = 20;
 export class HttpHandler implements Handler<unknown> {
   readonly #ticker = new HeartbeatTicker(systemClock, BEAT_MS);
 
-  constructor(@Inject(HTTP_ALLOW) private readonly allowed: readonly HttpHost[]) {}
+  constructor(
+    @Inject(HTTP_ALLOW) private readonly allowed: readonly HttpHost[],
+    @Inject(ATTEMPT_TIMEOUT) private readonly timeoutMs: number = 0,
+  ) {}
 
   async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {
-    const payload = readHttpPayload(job.payload);
+    const payload = readHttpPayload(job.payload, jobKey(job));
     if ('problem' in payload) throw DiscardJob.fault(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
-    const { response, redirectNote } = await this.#send(payload, ctx);
+    const { response, redirectNote } = await this.#send(payload, job.timeoutMs || this.timeoutMs || Infinity, ctx);
     const { status, body } = response;
     if (status >= 200 && status < 300) return { status, body };
     const delayMs = isBusy(response) && job.releases < MAX_SNOOZES ? retryAfterMs(response) : null;
@@ -39,8 +48,13 @@ export class HttpHandler implements Handler<unknown> {
   }
 
   /** `redirectNote` is a suffix for error messages. It is empty unless a redirect has repeated a request that can change data. */
-  async #send(payload: HttpPayload, ctx: WorkflowContext): Promise<{ response: OutboundResponse; redirectNote: string }> {
+  async #send(
+    payload: HttpPayload,
+    attemptMs: number,
+    ctx: WorkflowContext,
+  ): Promise<{ response: OutboundResponse; redirectNote: string }> {
     const stopBeating = this.#ticker.subscribe(() => ctx.heartbeat());
+    const sentAtMs = performance.now();
     const timeout = AbortSignal.timeout(payload.timeoutMs);
     // Node 20 never frees a signal from `AbortSignal.any` that has a listener.
     const request = new AbortController();
@@ -51,21 +65,32 @@ export class HttpHandler implements Handler<unknown> {
     const { body } = payload;
     const text = typeof body === 'string' || body === null ? body : JSON.stringify(body);
     let redirectNote = '';
+    const onRedirect = (description: string, method: string): void => {
+      ctx.log(description);
+      if (method !== 'GET' && method !== 'HEAD') redirectNote = ` (after a ${description})`;
+    };
     try {
-      const response = await sendRequest({ ...payload, body: text }, this.allowed, request.signal, (description, method) => {
-        ctx.log(description);
-        if (method !== 'GET' && method !== 'HEAD') redirectNote = ` (after a ${description})`;
+      const response = await sendRequest({ ...payload, body: text }, this.allowed, request.signal, onRedirect, {
+        sentAtMs,
+        untilMs: sentAtMs + Math.min(payload.timeoutMs, READING_SHARE * attemptMs),
+        shutdown: ctx.shutdown,
+        onEndUnseen: (reason) => ctx.log(`the end of the response was not seen, because ${timeout.aborted ? 'the time is up' : reason}`),
       });
       return { response, redirectNote };
     } catch (error) {
       if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message + redirectNote);
       const failure = redirectNote === '' || ctx.signal.aborted ? error : new Error(`the request failed${redirectNote}`, { cause: error });
-      throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms${redirectNote}`) : failure;
+      throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms${redirectNote}\n${TIMEOUT_HINT}`) : failure;
     } finally {
       for (const source of sources) source.removeEventListener('abort', abort);
       stopBeating();
     }
   }
+}
+
+/** Identifies a job across its attempts. An id can be used again, and can contain personal data that the receiver must not see. */
+function jobKey({ id, createdAt }: Job): string {
+  return createHash('sha256').update(`${createdAt} ${id}`).digest('hex').slice(0, 32);
 }
 
 /** Some APIs, such as GitHub's, report a rate limit as 403. Only the headers distinguish that from a missing permission. */

@@ -3,6 +3,7 @@ import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders 
 import { request as httpsRequest } from 'node:https';
 import type { HttpHost } from '../../config/settings.js';
 import { assertAllowed, guardedLookup, OutboundRefusal } from './outbound-rules.js';
+import { readResponse, type ReadingTerms } from './read-response.js';
 
 export interface OutboundRequest {
   readonly method: string;
@@ -24,8 +25,6 @@ export interface OutboundResponse {
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const MAX_REDIRECTS = 5;
 const MAX_PROBE_MS = 5000;
-/** This much of a response is kept as the result of the job. */
-const BODY_BYTES = 16 * 1024;
 /** These headers are not forwarded to another origin. */
 const CREDENTIALS = /^(authorization|cookie|proxy-authorization)$/i;
 
@@ -35,6 +34,7 @@ export async function sendRequest(
   allowed: readonly HttpHost[],
   signal: AbortSignal,
   onRedirect?: (description: string, method: string) => void,
+  reading?: ReadingTerms,
 ): Promise<OutboundResponse> {
   const deadline = performance.now() + (first.timeoutMs ?? Infinity);
   let request = first;
@@ -43,7 +43,7 @@ export async function sendRequest(
     const message = await exchange(request, signal);
     const { statusCode: status = 0, headers } = message;
     if (!REDIRECTS.has(status) || headers.location === undefined) {
-      return { status, headers: message.headersDistinct, body: await readBodyStart(message) };
+      return { status, headers: message.headersDistinct, body: await readResponse(message, reading) };
     }
     message.destroy();
     const location = status === 301 ? await secureLocation(request, headers.location, signal, deadline) : headers.location;
@@ -63,7 +63,8 @@ function exchange({ method, url, headers, body }: OutboundRequest, signal: Abort
     const outgoing = send(url, { ...options, timeout: idleMs }, resolve);
     if (idleMs !== undefined) outgoing.once('timeout', () => outgoing.destroy());
     outgoing
-      .once('error', reject)
+      // A connection that is still being read can report several errors.
+      .on('error', reject)
       .once('upgrade', ({ statusCode }, socket) => {
         socket.destroy();
         reject(new Error(`the response was ${statusCode}`));
@@ -125,25 +126,6 @@ function redirectText(status: number, from: OutboundRequest, to: OutboundRequest
   const dropped = Object.keys(from.headers).filter((name) => !(name in to.headers));
   if (from.body !== to.body) dropped.unshift('the body');
   return `${status} redirect: ${to.method} to ${to.url.origin}${dropped.length > 0 ? `, without ${dropped.join(' or ')}` : ''}`;
-}
-
-async function readBodyStart(message: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of message as AsyncIterable<Buffer>) {
-    chunks.push(chunk);
-    bytes += chunk.length;
-    if (bytes >= BODY_BYTES) return text(chunks); // Leaving the loop closes the connection.
-  }
-  // Node considers a response without a length complete when its connection closes, even if this side aborted it.
-  const { headers, socket } = message;
-  const hasLength = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
-  if (!hasLength && socket.errored) throw socket.errored;
-  return text(chunks);
-}
-
-function text(chunks: readonly Buffer[]): string {
-  return Buffer.concat(chunks).subarray(0, BODY_BYTES).toString('utf8');
 }
 
 /** This much of the body is enough to show the reason, and still fits in a list of jobs. */

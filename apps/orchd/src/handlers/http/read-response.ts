@@ -1,0 +1,75 @@
+import type { IncomingMessage } from 'node:http';
+import { finished } from 'node:stream';
+
+/** This much of a response is kept as the result of the job. */
+const KEPT_BYTES = 16 * 1024;
+const MAX_MIB = 16;
+/** A receiver counts as silent after this long, plus twice the time that the kept part took. */
+const SILENCE_MS = 2000;
+/** These streams have no end, and are not the output of a script. */
+const ENDLESS_TYPES = /^\s*(audio|video|multipart)\//i;
+
+/** The limits for the part of a response that is discarded. Timestamps are those of `performance.now`. */
+export interface ReadingTerms {
+  readonly sentAtMs: number;
+  readonly untilMs: number;
+  readonly shutdown?: AbortSignal;
+  readonly onEndUnseen: (reason: string) => void;
+}
+
+/** Resolves with the start of the body, decoded as UTF-8. Nothing that happens after that part can make it reject. */
+export async function readResponse(message: IncomingMessage, terms?: ReadingTerms): Promise<string> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of message.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    chunks.push(chunk);
+    bytes += chunk.length;
+    if (bytes >= KEPT_BYTES) break;
+  }
+  if (bytes < KEPT_BYTES) {
+    if (wasBroken(message)) throw message.socket.errored!;
+  } else if (terms && mayBeScript(message)) {
+    const reason = await discardRest(message, bytes, terms);
+    if (reason !== null) terms.onEndUnseen(reason);
+  } else message.destroy();
+  return Buffer.concat(chunks).subarray(0, KEPT_BYTES).toString('utf8');
+}
+
+/** Node considers a response without a length complete when its connection closes, even if this side aborted it. */
+function wasBroken({ headers, socket }: IncomingMessage): boolean {
+  return headers['content-length'] === undefined && headers['transfer-encoding'] === undefined && socket.errored !== null;
+}
+
+/** A script, for example in PHP, can stop when its client disconnects. A response with a length has already been produced. */
+function mayBeScript({ statusCode = 0, headers }: IncomingMessage): boolean {
+  const isSuccess = statusCode >= 200 && statusCode < 300;
+  return isSuccess && headers['content-length'] === undefined && !ENDLESS_TYPES.test(headers['content-type'] ?? '');
+}
+
+/**
+ * Resolves with null at the end of the response, or with the reason why it has stopped waiting. A silent receiver may have answered early
+ * and still be working, so its connection stays open after that.
+ */
+function discardRest(message: IncomingMessage, bytes: number, { sentAtMs, untilMs, shutdown }: ReadingTerms): Promise<string | null> {
+  return new Promise((resolve) => {
+    const close = (reason: string | null): void => {
+      resolve(reason);
+      clearTimeout(silence);
+      clearTimeout(deadline);
+      shutdown?.removeEventListener('abort', onShutdown);
+      message.destroy();
+    };
+    const onShutdown = (): void => close('the service is shutting down');
+    const nowMs = performance.now();
+    const silence = setTimeout(resolve, SILENCE_MS + 2 * (nowMs - sentAtMs), 'the receiver is silent, and keeps its connection');
+    const deadline = setTimeout(close, Math.max(0, untilMs - nowMs), 'the time is up');
+    finished(message, (error) => close(error || wasBroken(message) ? 'the connection was closed' : null));
+    message.on('data', (chunk: Buffer) => {
+      silence.refresh();
+      bytes += chunk.length;
+      if (bytes > MAX_MIB * 2 ** 20) close(`it exceeds ${MAX_MIB} MiB`);
+    });
+    shutdown?.addEventListener('abort', onShutdown);
+    if (shutdown?.aborted) onShutdown();
+  });
+}
