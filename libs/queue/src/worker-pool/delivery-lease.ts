@@ -1,5 +1,12 @@
-import type { Clock } from '@orchd/storage/core';
+import { LIMITS, type Clock } from '@orchd/storage/core';
 import type { StallWatch } from '@orchd/storage/internal';
+
+export const MAX_LEASES = 20;
+
+/** Returns the duration for the renewal that follows an answer with this delay, or null if an ordinary lease is enough. */
+export function leaseAfterDelay(delayMs: number, leaseMs: number): number | null {
+  return delayMs < leaseMs ? null : Math.min(Math.ceil(3 * delayMs), MAX_LEASES * leaseMs, LIMITS.durationMs);
+}
 
 /** What a worker knows about the lease of one delivery (R8). Timestamps are monotonic milliseconds. */
 export class DeliveryLease {
@@ -50,7 +57,7 @@ export class DeliveryLease {
     return this.#openRenewals > 0;
   }
 
-  /** Holds back the ordinary renewals while the job waits for a longer lease at the start gate. */
+  /** Holds back the ordinary renewals while the job waits for a longer lease. */
   setProlonged(isProlonged: boolean): void {
     this.#isProlonged = isProlonged;
   }

@@ -31,6 +31,7 @@ import type { StepPlace } from '../../saved/step-note.js';
 import { changedDeadline, waitId } from '../../saved/wait-changes.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
+import { leaseAfterDelay } from '../delivery-lease.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../../context/context-port.js';
@@ -231,22 +232,26 @@ export class DurableCallHandler {
 
   /** Unless it is forced to, it asks the storage only if the lease could have expired, for example because the process was frozen. */
   async #confirmLease(delivery: Delivery, force = false): Promise<void> {
+    const { clock, leaseMs } = this.settings;
     const { lease, gate } = delivery;
-    const renew = (): Promise<void> => this.#retrying(delivery, () => this.#renewLease(delivery));
+    const renew = (forMs?: number | null): Promise<void> => this.#retrying(delivery, () => this.#renewLease(delivery, forMs ?? leaseMs));
     assertActive(delivery);
     if (force || lease.isStaleForStep(gate?.stalls)) {
+      const sentAtMs = clock.monoMs();
       await renew();
-      // A second late answer is accepted, or a slow storage would stop every workflow.
-      if (gate && lease.isStaleForStep(gate.stalls)) await renew();
+      // A second late answer is accepted, or a slow storage would stop every workflow. The longer lease usually covers it.
+      if (gate && lease.isStaleForStep(gate.stalls)) {
+        lease.setProlonged(true);
+        await renew(leaseAfterDelay(clock.monoMs() - sentAtMs, leaseMs)).finally(() => lease.setProlonged(false));
+      }
     }
     while (lease.isInDoubt) await renew();
     lease.allowStep();
   }
 
   /** Throws if the lease is lost, or if the job was cancelled and has no clean-up. */
-  async #renewLease(delivery: Delivery): Promise<void> {
-    const { clock, leaseMs } = this.settings;
-    const sentAtMs = clock.monoMs();
+  async #renewLease(delivery: Delivery, leaseMs = this.settings.leaseMs): Promise<void> {
+    const sentAtMs = this.settings.clock.monoMs();
     const [lease] = await this.storage.extend([{ lease: delivery.job }], leaseMs);
     this.loop.extended(delivery, lease!, sentAtMs);
     delivery.signals.forSteps.throwIfAborted();

@@ -101,6 +101,16 @@ describe('After a late answer, a handler', () => {
     expect([ran, asked]).toEqual([['j1'], [1, 6, 1]]);
   });
 
+  it('gets an ordinary lease again in a later stall, if no job was left to wait', async () => {
+    await create();
+    await gateJob();
+    await f.queue.cancel('j1');
+    await freeze(2);
+    await f.queue.enqueueMany([{ type: 'block' }, { type: 'job' }]);
+    await turns();
+    expect(asked).toEqual([1, 1]);
+  });
+
   it('does not trust a longer lease that an unanswered ordinary renewal may have shortened', async () => {
     await create();
     await gateJob();
@@ -156,11 +166,11 @@ describe('A step', () => {
     expect([ran, f.pool.isBusy]).toEqual([[], false]);
   });
 
-  it('starts on the second late answer in a row', async () => {
+  it('starts on the second late answer in a row, for which it asks for a longer lease', async () => {
     await reachSecondStep(LEASE_MS);
     await freeze(2);
     expect(ran).toEqual([]);
-    await freeze(2);
-    expect(ran).toEqual(['charge']);
+    await freeze(7);
+    expect([ran, asked]).toEqual([['charge'], [1, 6]]);
   });
 });

@@ -1,12 +1,9 @@
-import { LIMITS, type ExtendOutcome, type StorageAdapter } from '@orchd/storage/core';
+import type { ExtendOutcome, StorageAdapter } from '@orchd/storage/core';
 import { renewAfterStall, StallWatch } from '@orchd/storage/internal';
 import { nextTurn } from '../../real-timers.js';
+import { leaseAfterDelay, MAX_LEASES } from '../delivery-lease.js';
 import type { Delivery, DeliveryHost } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
-
-/** After a late answer, the next renewal lasts this multiple of the delay, up to `MAX_LEASES`. */
-const DELAYS = 3;
-const MAX_LEASES = 20;
 
 /** What the gate needs from the worker loop. */
 export interface GatedLoop extends Pick<DeliveryHost, 'abandon'> {
@@ -81,7 +78,7 @@ export class StartGate {
 
   #adaptTo(delayMs: number): void {
     const { leaseMs, log } = this.settings;
-    const longestMs = Math.min(MAX_LEASES * leaseMs, LIMITS.durationMs);
+    const longestMs = MAX_LEASES * leaseMs;
     if (this.#longLeaseMs === longestMs && delayMs >= longestMs && !this.#hasWarned) {
       this.#hasWarned = true;
       log.warn(
@@ -89,6 +86,10 @@ export class StartGate {
           'Run the workers as in docs/guides/short-lived-workers.md, or raise leaseMs',
       );
     }
-    this.#longLeaseMs = delayMs < leaseMs ? null : Math.min(Math.ceil(DELAYS * delayMs), longestMs);
+    this.#longLeaseMs = leaseAfterDelay(delayMs, leaseMs);
+    // A later stall must not inherit the longer lease, which would delay a takeover for no reason.
+    void nextTurn().then(() => {
+      if (this.#renewal === null) this.#longLeaseMs = null;
+    });
   }
 }
