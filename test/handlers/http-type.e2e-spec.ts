@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { Certificates } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
+import { Guide } from '../harness/guide.js';
 import { JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
 const orchd = new ServiceFixture();
@@ -50,6 +51,27 @@ describe('a job of type http', () => {
     const job = await run(service, { method: 'POST', url: server.url, headers: { Authorization: 'me' }, body: { a: 1 } });
     expect(job).toMatchObject({ attempts: 1, result: { status: 201, body: 'thanks' } });
     expect(server.seen).toEqual(Array(2).fill({ method: 'POST', authorization: 'me', body: '{"a":1}' }));
+  });
+
+  it("hides its credentials from readers with the guide's command", async () => {
+    const env = { ADMIN_TOKEN: 'a'.repeat(16), READ_TOKEN: 'r'.repeat(16) };
+    const script = new Guide('guides/http-jobs.md').section('The payload').source(0, 'sh').replace(' orchd ', ' exec "$0" "$@" ');
+    const service = await orchd.start({ wrapper: ['sh', '-c', script], env });
+    const job = { id: 'a', type: 'http', delay_ms: 3_600_000, payload: { url: 'http://127.0.0.1:1', headers: { Authorization: 'me' } } };
+    await service.post('/jobs', job, { authorization: `Bearer ${env.ADMIN_TOKEN}` });
+    const { body } = await service.call('GET', '/jobs/a', { headers: { authorization: `Bearer ${env.READ_TOKEN}` } });
+    expect(body).toHaveProperty('payload.headers.Authorization', '[redacted]');
+  });
+
+  it("is found by the upgrade page's script if its response was long, in any encoding", async () => {
+    const server = await target((n, response) => response.end(Buffer.alloc(n === 1 ? 100 : 20_000, n === 3 ? 0xe4 : 'x')));
+    const service = await orchd.start({ flags: ['--http-allow', server.host] });
+    const ids = [];
+    for (let n = 1; n <= 3; n++) ids.push((await run(service, { url: server.url })).id);
+    const script = `orchd() { "$0" "$MAIN" "$@"; }; MAIN=$1; ${new Guide('upgrading/from-1.x.md').source(0, 'sh')}`;
+    const search = orchd.launchBare({ wrapper: ['sh', '-c', script], flags: [], env: { ORCHD_URL: service.url } });
+    await search.exited;
+    expect(search.stdout.trim().split('\n').sort()).toEqual(ids.slice(1).sort());
   });
 
   it('does not send a POST again after a 301 or 302 from https to http', async () => {

@@ -18,8 +18,6 @@ const BUSY = new Set([429, 503]);
 const TRANSIENT = new Set([408, 425, 429]);
 /** A requested delay is honored without charging an attempt, but only this many times. */
 const MAX_SNOOZES = 20;
-/** A long response is read for only this share of the attempt's time limit, because exceeding it would repeat the request. */
-const READING_SHARE = 0.8;
 const TIMEOUT_HINT = "Hint: To wait longer, raise payload.timeout_ms. The job's own timeout_ms does not extend the request.";
 
 /**
@@ -72,7 +70,7 @@ export class HttpHandler implements Handler<unknown> {
     try {
       const response = await sendRequest({ ...payload, body: text }, this.allowed, request.signal, onRedirect, {
         sentAtMs,
-        untilMs: sentAtMs + Math.min(payload.timeoutMs, READING_SHARE * attemptMs),
+        timeoutsMs: [payload.timeoutMs, attemptMs],
         shutdown: ctx.shutdown,
         onEndUnseen: (reason) => ctx.log(`the end of the response was not seen, because ${timeout.aborted ? 'the time is up' : reason}`),
       });

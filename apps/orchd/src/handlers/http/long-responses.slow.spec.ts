@@ -85,12 +85,12 @@ it.each<[string, RegExp, (response: ServerResponse) => unknown, object?, object?
   expect(seen).toHaveLength(1);
 });
 
-it('frees the worker of a silent receiver, and keeps the connection until the timeout', async () => {
+it('frees the worker of a silent receiver, and keeps the connection until the timeout of the request', async () => {
   await start((response) => response.write(START));
   const sentAtMs = performance.now();
-  expect(await run({ timeout_ms: 6000 })).toMatchObject({ state: 'done', log: [expect.stringContaining('silent')] });
+  expect(await run({ timeout_ms: 9000 }, { timeoutMs: 10_000 })).toMatchObject({ state: 'done', log: [expect.stringContaining('silent')] });
   if (!seen[0]!.response.destroyed) await once(seen[0]!.response, 'close');
-  expect(performance.now() - sentAtMs).toBeGreaterThan(5900);
+  expect(performance.now() - sentAtMs).toBeGreaterThan(8900);
 });
 
 it.each([

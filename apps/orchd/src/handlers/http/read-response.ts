@@ -6,13 +6,17 @@ const KEPT_BYTES = 16 * 1024;
 const MAX_MIB = 16;
 /** A receiver counts as silent after this long, plus twice the time that the kept part took. */
 const SILENCE_MS = 2000;
+/** Exceeding the attempt's timeout would repeat the request. */
+const SHARE_OF_ATTEMPT = 0.8;
 /** These streams have no end, and are not the output of a script. */
 const ENDLESS_TYPES = /^\s*(audio|video|multipart)\//i;
 
-/** The limits for the part of a response that is discarded. Timestamps are those of `performance.now`. */
+/** The limits for the part of a response that is discarded. */
 export interface ReadingTerms {
+  /** When the request was sent, according to `performance.now`. */
   readonly sentAtMs: number;
-  readonly untilMs: number;
+  /** The timeouts of the request and of the job's attempt. The second one can be Infinity. */
+  readonly timeoutsMs: readonly [request: number, attempt: number];
   readonly shutdown?: AbortSignal;
   readonly onEndUnseen: (reason: string) => void;
 }
@@ -50,7 +54,8 @@ function mayBeScript({ statusCode = 0, headers }: IncomingMessage): boolean {
  * Resolves with null at the end of the response, or with the reason why it has stopped waiting. A silent receiver may have answered early
  * and still be working, so its connection stays open after that.
  */
-function discardRest(message: IncomingMessage, bytes: number, { sentAtMs, untilMs, shutdown }: ReadingTerms): Promise<string | null> {
+function discardRest(message: IncomingMessage, bytes: number, { sentAtMs, timeoutsMs, shutdown }: ReadingTerms): Promise<string | null> {
+  const [requestMs, attemptMs] = timeoutsMs;
   return new Promise((resolve) => {
     const close = (reason: string | null): void => {
       resolve(reason);
@@ -60,9 +65,14 @@ function discardRest(message: IncomingMessage, bytes: number, { sentAtMs, untilM
       message.destroy();
     };
     const onShutdown = (): void => close('the service is shutting down');
-    const nowMs = performance.now();
-    const silence = setTimeout(resolve, SILENCE_MS + 2 * (nowMs - sentAtMs), 'the receiver is silent, and keeps its connection');
-    const deadline = setTimeout(close, Math.max(0, untilMs - nowMs), 'the time is up');
+    const closeAfter = (ms: number): NodeJS.Timeout => setTimeout(close, Math.max(0, sentAtMs + ms - performance.now()), 'the time is up');
+    const onSilence = (): void => {
+      resolve('the receiver is silent, and keeps its connection');
+      clearTimeout(deadline);
+      deadline = closeAfter(requestMs);
+    };
+    const silence = setTimeout(onSilence, SILENCE_MS + 2 * (performance.now() - sentAtMs));
+    let deadline = closeAfter(Math.min(requestMs, SHARE_OF_ATTEMPT * attemptMs));
     finished(message, (error) => close(error || wasBroken(message) ? 'the connection was closed' : null));
     message.on('data', (chunk: Buffer) => {
       silence.refresh();
