@@ -30,7 +30,7 @@ export class HttpHandler implements Handler<unknown> {
 
   constructor(
     @Inject(HTTP_ALLOW) private readonly allowed: readonly HttpHost[],
-    @Inject(ATTEMPT_TIMEOUT) private readonly timeoutMs: number = 0,
+    @Inject(ATTEMPT_TIMEOUT) private readonly timeoutMs = 0,
   ) {}
 
   async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {

@@ -78,7 +78,7 @@ it.each<[string, RegExp, (response: ServerResponse) => unknown, object?, object?
   ["the job's timeout", /time is up/, print, {}, { timeoutMs: 4000 }],
   ["the service's timeout", /time is up/, print, {}, {}, 4000],
   ['its size', /16 MiB/, (response) => print(response, Infinity, 'x'.repeat(2 ** 20))],
-  ['a broken connection', /closed/, (response) => response.write(START, () => setTimeout(500).then(() => response.destroy()))],
+  ['a broken connection', /closed/, (response) => response.write(START, () => void setTimeout(500).then(() => response.destroy()))],
 ])('is done after one request if the response is cut by %s', async (...[, reason, answer, payload, options, timeoutMs]) => {
   await start(answer, timeoutMs);
   expect(await run(payload, options)).toMatchObject({ state: 'done', attempts: 0, result: RESULT, log: [expect.stringMatching(reason)] });

@@ -12,10 +12,10 @@ let ran: unknown[];
 let asked: number[];
 let answers: (() => void)[];
 
-afterEach(() => {
+afterEach(async () => {
   jest.restoreAllMocks();
-  answer();
-  return f.close();
+  await answer();
+  await f.close();
 });
 
 /** The storage applies each renewal at once, but its answer arrives only with `answer`. */

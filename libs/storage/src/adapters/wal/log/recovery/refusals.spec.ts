@@ -162,8 +162,12 @@ describe('opening rejects', () => {
   it.each([1, 2])('damage at the end of segment %i if the header of the next one is damaged too', async (segment) => {
     const machine = await threeBoots();
     const last = batchOffsets(machine.bytesOfSegment(segment)).at(-1)!;
-    machine.damage(segment, (bytes) => void (bytes[last + 20]! ^= 1));
-    machine.damage(segment + 1, (bytes) => void (bytes[20]! ^= 1));
+    machine.damage(segment, (bytes) => {
+      bytes[last + 20]! ^= 1;
+    });
+    machine.damage(segment + 1, (bytes) => {
+      bytes[20]! ^= 1;
+    });
     await expectRefusal(machine, segment + 1, 'the header is damaged');
   });
 
