@@ -4,6 +4,8 @@ import type { JobRecord } from '@orchd/storage/core';
 const TOLERANCE_MS = 100;
 /** Bounds the memory of a queue whose backlog never ends. */
 const MAX_GROUPS = 10_000;
+/** A storage may have cut a claim with this many characters. Redis cuts at 512 KiB, and the margin covers UTF-8 and encryption. */
+const CUT_LENGTH = 2 ** 17;
 
 /**
  * Applies the rates of groups to the starts of one queue. The storage applies a rate when it admits a job (R36), so admitted jobs that pile up
@@ -22,6 +24,13 @@ export class GroupPacer {
     const { jobs, perMs } = group.rate;
     this.#nextAtMs.set(group.key, Math.max(nextAtMs, nowMs - perMs + perMs / jobs) + perMs / jobs);
     return 0;
+  }
+
+  /** Call this after a claim that had fewer jobs than it asked for. That ends the backlog, unless the size of the jobs was the reason. */
+  resetUnlessCut(jobs: readonly JobRecord[]): void {
+    if (this.#nextAtMs.size === 0) return;
+    const lengthOf = ({ payload, ...history }: JobRecord): number => payload.length + JSON.stringify(history).length;
+    if (jobs.reduce((sum, job) => sum + lengthOf(job), 0) < CUT_LENGTH) this.reset();
   }
 
   /** Forgets the starts of one group, or of all. */

@@ -132,7 +132,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.#holdEarlyGroups(claim);
     // Without a backlog the storage spaces the starts by itself, and only the storage knows if another process has resumed a group.
     const isDrained = jobs.length < ((rate ?? maxActive) === undefined ? limit : 1);
-    if (isDrained && claim.early.length === 0) lane.groups.reset();
+    if (isDrained && claim.early.length === 0) lane.groups.resetUnlessCut(jobs);
     // Expired jobs occupy no worker, so without this wait a backlog of them would be claimed faster than it is cancelled.
     if (claim.expiring.length > 0) await Promise.all(claim.expiring);
     pacer.answered(plan, jobs.length);
