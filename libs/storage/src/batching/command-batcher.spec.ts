@@ -220,3 +220,30 @@ describe('CommandBatcher', () => {
     expect(idle).toBe(true);
   });
 });
+
+describe('a postponed op', () => {
+  /** Each reply has room for one op. */
+  function cutting(isOrdered?: () => boolean): { batcher: CommandBatcher<number, number | undefined>; sent: (readonly number[])[] } {
+    const sent: (readonly number[])[] = [];
+    const send = (ops: readonly number[]) => turn().then(() => [sent.push(ops) && ops[0]]);
+    const limiter = new ConcurrencyLimiter(() => (isOrdered ? 2 : 1));
+    return { sent, batcher: new CommandBatcher({ send, limiter, limit: 2, halveFrom: 2, isOrdered, isPostponed: (reply) => !reply }) };
+  }
+
+  it.each([
+    ['one batch at a time', undefined],
+    ['two at a time, if it is ordered', () => true],
+  ])('stays ahead of later ops with %s', async (_, isOrdered) => {
+    const { batcher, sent } = cutting(isOrdered);
+    const replies = Promise.all([1, 2, 3, 4].map((op) => batcher.push(op)));
+    await batcher.idle();
+    expect(sent).toEqual([[1, 2], [2, 3], [3, 4], [4]]);
+    expect(await replies).toEqual([1, 2, 3, 4]);
+  });
+
+  it('does not block the line after its batch has failed', async () => {
+    const send = (ops: readonly number[]) => (ops[0] === 1 ? Promise.reject(new Error('down')) : Promise.resolve(ops));
+    const batcher = new CommandBatcher({ send, limit: 1, isOrdered: () => true, isPostponed: () => false });
+    expect(await Promise.allSettled([batcher.push(1), batcher.push(2)])).toMatchObject([{ status: 'rejected' }, { value: 2 }]);
+  });
+});

@@ -10,6 +10,10 @@ export interface BatcherOptions<Op, Reply> {
   readonly weigh?: (op: Op) => number;
   /** Ops with the same key are sent in separate batches, in order. */
   readonly keyOf?: (op: Op) => string;
+  /** Recognizes the reply of an op that did not run, because earlier ops filled the reply. It returns to the front of the line. */
+  readonly isPostponed?: (reply: Reply) => boolean;
+  /** The next batch waits for the reply to one with such an op, so that it cannot overtake postponed ops. It requires `isPostponed`. */
+  readonly isOrdered?: (op: Op) => boolean;
   /** Returns how many of the waiting ops, at least one, form the first of two concurrent batches. Default: half of them. */
   readonly firstHalf?: (ops: readonly Op[]) => number;
   /**
@@ -48,6 +52,8 @@ export class CommandBatcher<Op, Reply> {
   #wasAlone = false;
   /** True while this batcher waits for the limiter. */
   #entering = false;
+  /** True while a batch with an ordered op is in flight. */
+  #isBlocked = false;
   readonly #onIdle: (() => void)[] = [];
 
   constructor(private readonly options: BatcherOptions<Op, Reply>) {
@@ -86,7 +92,7 @@ export class CommandBatcher<Op, Reply> {
   };
 
   #enter(): void {
-    if (this.#entering || this.#first === this.#waiting.length) return;
+    if (this.#entering || this.#isBlocked || this.#first === this.#waiting.length) return;
     this.#entering = true;
     this.#limiter.enter(this.#send);
   }
@@ -95,15 +101,23 @@ export class CommandBatcher<Op, Reply> {
     this.#entering = false;
     this.#inFlight++;
     const batch = this.#take();
+    const ops = batch.map(({ op }) => op);
+    const { isOrdered, isPostponed } = this.options;
+    const blocks = (this.#isBlocked = isOrdered !== undefined && ops.some(isOrdered));
+    const sent = this.options.send(ops);
     // The next batch is sent before the callers receive these replies, so that the server is busy while they decode them.
-    const answered = this.options.send(batch.map(({ op }) => op)).finally(() => this.#limiter.leave());
+    const answered = (isPostponed ? sent.then((replies) => this.#putBack(batch, replies)) : sent).finally(() => {
+      if (blocks) this.#isBlocked = false;
+      if (isPostponed) this.#enter();
+      this.#limiter.leave();
+    });
     this.#enter();
     try {
       const replies = await answered;
       batch.forEach(({ resolve, reject }, i) => {
         const reply = replies[i]!;
         if (reply instanceof Error) reject(reply);
-        else resolve(reply);
+        else if (!isPostponed?.(reply)) resolve(reply);
       });
     } catch (error) {
       for (const { reject } of batch) reject(error);
@@ -111,6 +125,12 @@ export class CommandBatcher<Op, Reply> {
     this.#inFlight--;
     if (this.isIdle) for (const resolve of this.#onIdle.splice(0)) resolve();
   };
+
+  #putBack(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
+    const postponed = batch.filter((_, i) => !(replies[i] instanceof Error) && this.options.isPostponed!(replies[i] as Reply));
+    this.#waiting.splice(this.#first, 0, ...postponed);
+    return replies;
+  }
 
   /** Takes the waiting ops up to the limit, or half of them if that puts two commands in flight. */
   #take(): Waiting<Op, Reply>[] {
@@ -142,7 +162,8 @@ export class CommandBatcher<Op, Reply> {
   }
 
   #isWorthHalving(): boolean {
-    const { halveFrom = 8 } = this.options;
+    const { halveFrom = 8, isOrdered } = this.options;
+    if (isOrdered?.(this.#waiting[this.#first]!.op)) return false;
     let weight = 0;
     for (let at = this.#first; at < this.#waiting.length; at++) {
       weight += this.#weigh(this.#waiting[at]!.op);

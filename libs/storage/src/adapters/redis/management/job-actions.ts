@@ -51,6 +51,9 @@ export class JobActions {
         limiter,
         limit: MAX_WEIGHT,
         weigh: ({ args }) => weightOf(args.at(-1)),
+        isPostponed: (reply) => reply === undefined,
+        // These decide the order of jobs in a group. Updates share their batcher, so that no job starts with its old payload.
+        isOrdered: ({ name }) => name === 'redrive' || name === 'promote' || name === 'update',
         async send(actions) {
           const flat = actions.flatMap(({ name, id, args }) => [name, id, String(args.length), ...args]);
           return (await runner.run(script, flat)) as ActionReply[];
@@ -100,9 +103,8 @@ export class JobActions {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
     const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
     const reply = await this.#batchers[retires ? 'retire' : marks ? 'markNoRetry' : 'revise'].push(action);
-    if (reply === undefined) return this.#send(action);
     if (retires) this.#onEnded(action.id);
-    return reply;
+    return reply!;
   }
 }
 
