@@ -1,3 +1,4 @@
+import { REPLY_BYTES } from '../contract/reply-size.js';
 import { backoffDelayMs, jobTakesNoSignals, LIMITS, OrchdError, tooManySignals } from '../contract/index.js';
 import type { NewSignal, SignalWait } from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
@@ -99,9 +100,12 @@ export class JobTable {
     if (this.jobs.pauses.restMs(queue, now) > 0) return null;
     const leases: JobEntry[] = [];
     const event: Events.Claimed = { kind: 'claim', at: now.wall, leases, holder: claimant?.holder, owner: claimant?.owner };
-    while (leases.length < limit) {
+    // A claim for another process has to be copied into a reply.
+    let room = claimant?.holder ? REPLY_BYTES : Infinity;
+    while (leases.length < limit && room > 0) {
       const entry = this.#states.nextReady(queue, types);
       if (entry === null) break;
+      room -= entry.payload.length;
       this.#states.move(entry, 'active');
       applyStart(entry, this.#nextEpoch(entry), event);
       leases.push(entry);

@@ -45,6 +45,7 @@ const PREPARED = [
 ]
   .flatMap((module) => Object.values(module) as (Partial<Statement> | jobChanges.JobChange)[])
   .flatMap((value): Partial<Statement>[] => (typeof value === 'object' && 'batch' in value ? [value.batch, value.single] : [value]))
+  .flatMap((value) => (typeof value === 'object' && 'sized' in value ? [value, value.sized as Statement] : [value]))
   .filter(
     (statement): statement is Required<Statement> =>
       statement.name !== undefined && statement.text !== undefined && (statement.lane !== 'scan' || PRUNING.includes(statement)),

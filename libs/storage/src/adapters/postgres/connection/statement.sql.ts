@@ -1,3 +1,5 @@
+import { REPLY_BYTES } from '../../../contract/reply-size.js';
+
 export const LANES = ['worker', 'write', 'read', 'scan'] as const;
 
 /**
@@ -63,6 +65,15 @@ export function forVersion(version: number, text: string): string {
  */
 export function matches(column: string, value: string): string {
   return `${column} = ANY (ARRAY[${value}])`;
+}
+
+/** The size of the payload and the result of `job`. Reading it loads neither value. */
+export const JOB_BYTES = 'octet_length(job.payload) + coalesce(octet_length(job.result), 0) AS bytes';
+
+/** Keeps the first rows of `rows`, which has {@link JOB_BYTES}, up to the one that fills a reply. */
+export function untilFull(rows: string, order: string): string {
+  const before = `sum(bytes) OVER (ORDER BY ${order} ROWS UNBOUNDED PRECEDING) - bytes`;
+  return `(SELECT *, ${before} AS bytes_before FROM ${rows}) AS summed WHERE bytes_before < ${REPLY_BYTES}`;
 }
 
 /** Tests the state of a job that is looked up by id. The concatenation keeps the planner from reading that state's partial index instead. */

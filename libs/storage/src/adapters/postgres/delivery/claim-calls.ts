@@ -1,4 +1,5 @@
 import { CommandBatcher, ConcurrencyLimiter } from '../../../batching/command-batcher.js';
+import { mayBeFull } from '../../../contract/reply-size.js';
 import { LIMITS, type ClaimRequest, type JobRecord } from '../../../contract/index.js';
 import type { ClaimReply } from '../../../long-poll/pending-claims.js';
 import type { Promotion } from '../../../long-poll/promoter.js';
@@ -11,7 +12,7 @@ import { decodeJob } from '../schema/row-codec.js';
 import { ackColumns, runAcks } from './ack-statements.js';
 import { CLAIM, CLAIM_AND_ACK, CLAIM_FROM_BOOKMARKS, CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK } from './claim.sql.js';
 import { FLAT_CLAIM, FLAT_CLAIM_AND_ACK, FLAT_ONE_TYPE, FLAT_ONE_TYPE_AND_ACK } from './claim.sql.js';
-import { CLAIM_PAST_LOCKS, COUNT_ACTIVE, LOCK_RATE, NEXT_DUE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
+import { CLAIM_PAST_LOCKS, COUNT_ACTIVE, LOCK_RATE, NEXT_DUE, promote, RATE_ROOM, RATE_USED, type ClaimStatement } from './claim.sql.js';
 import type { Reconcile } from './reconciler.js';
 import type { SharedAcks } from './shared-acks.js';
 
@@ -50,10 +51,12 @@ const FLAT_AFTER_FULL_CLAIMS = 2;
 const MAX_FLAT_TYPES = 32;
 /** With several batches in flight, a claim seldom has to wait for the round trip of an earlier one. */
 const MAX_BATCHES = 4;
+/** This many jobs of the largest size that HTTP accepts fill a reply, so such a claim needs no sum of sizes. */
+const MAX_UNSIZED = 16;
 
 /** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
-  readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply>>();
+  readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply | null>>();
   readonly #queuesAtLimit = new Set<string>();
   /** For each queue, how many consecutive claims have received all the jobs that they asked for. */
   readonly #fullClaims = new Map<string, number>();
@@ -80,17 +83,23 @@ export class ClaimCalls {
   async claim(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
     const { queue, types, leaseMs, owner, rate, maxActive } = request;
     if (rate !== undefined) return this.#claimPrepared(request, mayDefer);
-    const key = [queue, leaseMs, maxActive, mayDefer, owner, ...(types ?? ['*'])].join(' ');
+    const key = [queue, leaseMs, maxActive, mayDefer, request.holder === undefined, owner, ...(types ?? ['*'])].join(' ');
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
-      const send = (requests: readonly ClaimRequest[]): Promise<ClaimReply[]> => this.#claimTogether(requests, mayDefer);
+      const send = (requests: readonly ClaimRequest[]): Promise<(ClaimReply | null)[]> => this.#claimTogether(requests, mayDefer);
       // Further batches must leave connections for lease renewals. With `maxActive`, they would only wait for the queue's lock.
       const limiter = new ConcurrencyLimiter(() => (maxActive === undefined && this.connections.pool.isMostlyFree ? MAX_BATCHES : 1));
-      batcher = new CommandBatcher({ send, limiter, weigh: ({ limit }) => limit, limit: LIMITS.claim });
+      batcher = new CommandBatcher({
+        send,
+        limiter,
+        weigh: ({ limit }) => limit,
+        limit: LIMITS.claim,
+        isPostponed: (reply) => reply === null,
+      });
       this.#batchers.set(key, batcher);
     }
     try {
-      return await batcher.push(request);
+      return (await batcher.push(request))!;
     } finally {
       if (batcher.isIdle) this.#batchers.delete(key);
     }
@@ -126,11 +135,15 @@ export class ClaimCalls {
     return rows.some(({ is_full }) => is_full);
   }
 
-  async #claimTogether(requests: readonly ClaimRequest[], mayDefer: boolean): Promise<ClaimReply[]> {
-    const limit = requests.reduce((sum, request) => sum + request.limit, 0);
-    const reply = await this.#claimPrepared({ ...requests[0]!, limit }, mayDefer);
+  /** A claim that a full reply has left empty gets null and is repeated, because its worker would take the queue for empty. */
+  async #claimTogether(requests: readonly ClaimRequest[], mayDefer: boolean): Promise<(ClaimReply | null)[]> {
+    const merged = { ...requests[0]!, limit: requests.reduce((sum, request) => sum + request.limit, 0) };
+    const reply = await this.#claimPrepared(merged, mayDefer);
+    const isFull = isSized(merged) && mayBeFull(reply.jobs);
     let at = 0;
-    return requests.map((request) => ({ ...reply, jobs: reply.jobs.slice(at, (at += request.limit)) }));
+    return requests.map(({ limit }) =>
+      isFull && at >= reply.jobs.length ? null : { ...reply, jobs: reply.jobs.slice(at, (at += limit)) },
+    );
   }
 
   /** Promoting and reconciling take a lock for the whole schema, so they run outside the transaction of a limited claim. */
@@ -186,18 +199,21 @@ export class ClaimCalls {
     const { queue, limit, leaseMs, owner, types } = request;
     const { delayed, hint } = this.bookmarks.latest;
     const values = [queue, limit, leaseMs, owner, types ?? null, isPrepared, delayed, hint];
-    if ((this.#lockedClaims.get(queue) ?? 0) >= LOCKED_AFTER_CLAIMS) return run(CLAIM_PAST_LOCKS, values);
+    const variant = (statement: ClaimStatement): Statement => (isSized(request) ? statement.sized : statement);
+    if ((this.#lockedClaims.get(queue) ?? 0) >= LOCKED_AFTER_CLAIMS) return run(variant(CLAIM_PAST_LOCKS), values);
     const bookmarks = this.bookmarks.ofQueue(queue);
     if (bookmarks !== null) {
       const { floor, heads, advance } = bookmarks;
-      const rows = await run<ClaimRow>(CLAIM_FROM_BOOKMARKS, [...values, floor, JSON.stringify(heads), Object.keys(heads).sort()]);
+      const rows = await run<ClaimRow>(variant(CLAIM_FROM_BOOKMARKS), [...values, floor, JSON.stringify(heads), Object.keys(heads).sort()]);
       for (const row of rows) if (row.heads) advance(JSON.parse(row.heads) as Heads);
       return rows;
     }
     // A limited claim runs in a transaction, which has not committed yet when its statement returns.
     const taken = isLimited(request) ? null : this.sharedAcks.take();
-    const send = <R>(alone: Statement, withAcks: Statement, parameters: unknown[]): Promise<R[]> =>
-      taken === null ? run<R>(alone, parameters) : runAcks<R>(run, withAcks, [...parameters, ...ackColumns(taken.acks)], taken.acks);
+    const send = <R>(alone: ClaimStatement, withAcks: ClaimStatement, parameters: unknown[]): Promise<R[]> =>
+      taken === null
+        ? run<R>(variant(alone), parameters)
+        : runAcks<R>(run, variant(withAcks), [...parameters, ...ackColumns(taken.acks)], taken.acks);
     const hasOneType = types?.length === 1;
     try {
       let rows: ClaimRow[] = [];
@@ -230,4 +246,9 @@ function inDeliveryOrder(a: FlatRow, b: FlatRow): number {
 
 function isLimited({ rate, maxActive }: ClaimRequest): boolean {
   return rate !== undefined || maxActive !== undefined;
+}
+
+/** A process has room for the jobs of its own workers, but a claim for another process can ask for any number. */
+function isSized({ holder, limit }: ClaimRequest): boolean {
+  return holder !== undefined && limit > MAX_UNSIZED;
 }

@@ -1,6 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
 import {
+  JOB_BYTES,
   matches,
   NOTIFIED,
   notifyWaiting,
@@ -10,6 +11,7 @@ import {
   prepareWithDeadline,
   sinceVersion2,
   sinceVersion3,
+  untilFull,
   type Statement,
 } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
@@ -113,8 +115,25 @@ const ACKED = ', ARRAY(SELECT id FROM acked) AS acked';
 const START_JOBS = `UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = least(starts, ${CLEAN_UP_OWED - 1}) + 1,
     started_at = ${NOW}, lease_until = ${NOW} + $3::bigint, holder = $4, progress = NULL, settle = NULL`;
 
-function claim(pick: string, columns = ''): string {
-  return `
+/** A claim, and its variant that starts only the jobs that fit into one reply. */
+export interface ClaimStatement extends Statement {
+  readonly sized: Statement;
+}
+
+/** Returns the text of a claim. `fit` narrows a query for the ids of the picked jobs. */
+type ClaimText = (fit: (ids: string) => string) => string;
+
+function prepareClaim(name: string, text: ClaimText): ClaimStatement {
+  const withSizes = (ids: string): string =>
+    `(SELECT job.id, priority, turn, ${JOB_BYTES} FROM (${ids}) AS taken JOIN orchd.job ON ${matches('job.id', 'taken.id')}) AS sized`;
+  const sized = prepareWithDeadline(`${name}_sized`).as(
+    text((ids) => `SELECT id FROM ${untilFull(withSizes(ids), 'priority DESC, turn')}`),
+  );
+  return { ...prepareWithDeadline(name).as(text((ids) => ids)), sized };
+}
+
+function claim(pick: string, columns = ''): ClaimText {
+  return (fit) => `
 WITH RECURSIVE due AS MATERIALIZED (
   SELECT ${nextRunAt('$7')} - ${NOW} AS until_due,
     ${hasUnattendedHint('$8')} AS has_hints,
@@ -126,7 +145,7 @@ allowed AS MATERIALIZED (
 ),${pick},
 job AS (
   ${START_JOBS}
-  FROM picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
+  FROM (${fit('SELECT id FROM picked')}) AS picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
 )
 SELECT due.*, EXISTS (SELECT FROM share) AS contended, ${CLAIMED_JOB_COLUMNS}, ${SEND_TIMEOUT}${columns}
 FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`;
@@ -140,19 +159,19 @@ FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`;
  * is delivered until {@link promote} has run. Likewise, `has_hints` asks for a reconciliation that no other process is about to do (R18).
  * `contended` means that ready jobs were visible, even if other claims took them first. `until_resumed` is the rest of a timed pause.
  */
-export const CLAIM = prepareWithDeadline('orchd_claim').as(claim(FROM_START));
+export const CLAIM = prepareClaim('orchd_claim', claim(FROM_START));
 
 /** Like {@link CLAIM}, for a single type. */
-export const CLAIM_ONE_TYPE = prepareWithDeadline('orchd_claim_one_type').as(claim(OF_ONE_TYPE));
+export const CLAIM_ONE_TYPE = prepareClaim('orchd_claim_one_type', claim(OF_ONE_TYPE));
 
 /** Like {@link CLAIM}, after several claims have found only locked jobs. */
-export const CLAIM_PAST_LOCKS = prepareWithDeadline('orchd_claim_past_locks').as(claim(PAST_LOCKS));
+export const CLAIM_PAST_LOCKS = prepareClaim('orchd_claim_past_locks', claim(PAST_LOCKS));
 
-const claimAndAck = (pick: string): string => claim(`${pick},${ackPlain(9)}`, ACKED);
+const claimAndAck = (pick: string): ClaimText => claim(`${pick},${ackPlain(9)}`, ACKED);
 
 /* These also apply the acks of {@link ackPlain}, even if they deliver nothing. `acked` lists the jobs that are now done. */
-export const CLAIM_AND_ACK = prepareWithDeadline('orchd_claim_and_ack').as(claimAndAck(FROM_START));
-export const CLAIM_ONE_TYPE_AND_ACK = prepareWithDeadline('orchd_claim_one_type_and_ack').as(claimAndAck(OF_ONE_TYPE));
+export const CLAIM_AND_ACK = prepareClaim('orchd_claim_and_ack', claimAndAck(FROM_START));
+export const CLAIM_ONE_TYPE_AND_ACK = prepareClaim('orchd_claim_one_type_and_ack', claimAndAck(OF_ONE_TYPE));
 
 /** The limit of a flat claim. It is 0 if the queue is paused, or if due jobs or hints must be processed first. */
 const GUARDED_LIMIT = `
@@ -174,24 +193,28 @@ const NEXT_OF_LISTED_TYPES = `
     SELECT id FROM ${readyJobs('= share.type')} ORDER BY priority DESC, turn LIMIT share.jobs FOR UPDATE SKIP LOCKED
   ) AS next`;
 
-const flat = (pick: string): string =>
-  `${START_JOBS} WHERE id = ANY (ARRAY(${pick})) RETURNING ${CLAIMED_JOB_COLUMNS}, ${SEND_TIMEOUT}, turn`;
+const flat =
+  (pick: string): ClaimText =>
+  (fit) =>
+    `${START_JOBS} WHERE id = ANY (ARRAY(${fit(pick)})) RETURNING ${CLAIMED_JOB_COLUMNS}, ${SEND_TIMEOUT}, turn`;
 
-const flatAndAck = (pick: string): string => `
+const flatAndAck =
+  (pick: string): ClaimText =>
+  (fit) => `
 WITH picked AS MATERIALIZED (${pick}),${ackPlain(6, 'EXISTS (SELECT FROM picked)')}
-${flat('SELECT id FROM picked')}${ACKED}`;
+${flat('SELECT id FROM picked')(fit)}${ACKED}`;
 
 /*
  * The flat claims deliver the same jobs as {@link CLAIM}, but return them unsorted. They take its first five parameters, and $5 must list
  * distinct types. If they return no row, they have changed nothing and applied no ack, and only {@link CLAIM} can report the reason.
  */
-export const FLAT_CLAIM = prepareWithDeadline('orchd_flat_claim').as(flat(NEXT_OF_LISTED_TYPES));
-export const FLAT_CLAIM_AND_ACK = prepareWithDeadline('orchd_flat_claim_and_ack').as(flatAndAck(NEXT_OF_LISTED_TYPES));
-export const FLAT_ONE_TYPE = prepareWithDeadline('orchd_flat_one_type').as(flat(NEXT_OF_ONE_TYPE));
-export const FLAT_ONE_TYPE_AND_ACK = prepareWithDeadline('orchd_flat_one_type_and_ack').as(flatAndAck(NEXT_OF_ONE_TYPE));
+export const FLAT_CLAIM = prepareClaim('orchd_flat_claim', flat(NEXT_OF_LISTED_TYPES));
+export const FLAT_CLAIM_AND_ACK = prepareClaim('orchd_flat_claim_and_ack', flatAndAck(NEXT_OF_LISTED_TYPES));
+export const FLAT_ONE_TYPE = prepareClaim('orchd_flat_one_type', flat(NEXT_OF_ONE_TYPE));
+export const FLAT_ONE_TYPE_AND_ACK = prepareClaim('orchd_flat_one_type_and_ack', flatAndAck(NEXT_OF_ONE_TYPE));
 
 /** Like {@link CLAIM}, while an old snapshot exists. */
-export const CLAIM_FROM_BOOKMARKS = prepareWithDeadline('orchd_claim_from_bookmarks').as(claim(FROM_BOOKMARKS, FOUND_HEADS));
+export const CLAIM_FROM_BOOKMARKS = prepareClaim('orchd_claim_from_bookmarks', claim(FROM_BOOKMARKS, FOUND_HEADS));
 
 /**
  * Makes due jobs ready, in the order of their due times (R10). The advisory lock serializes this step. Without it, a claim that waited for the
