@@ -22,6 +22,12 @@ const FEW_JOBS: readonly Row[] = [
   ['steps and their timeline', 'objects'],
   ['HTTP and the CLI', 'string'],
 ];
+/** Redis gives up on a read after a second, which is too short for 32 such jobs. */
+const POSTGRES_ONLY: readonly Row[] = [
+  ['concurrent calls that change nothing', 'string'],
+  ['a remote worker, and its expired leases', 'string'],
+  ["a parent's children", 'string'],
+];
 /** The jobs of these paths do not fit into the heap together. */
 const MANY_JOBS: readonly Row[] = [
   ['a backlog with results', 'string'],
@@ -76,7 +82,8 @@ describe('values of 4 MB under a heap of 256 MB', () => {
   });
 
   describePostgres('on PostgreSQL', () => {
-    const rows = byTier({ short: FEW_JOBS.slice(0, 1), full: MANY_JOBS.filter(([path]) => path !== 'migrate') });
+    const short: Row[] = [FEW_JOBS[0]!, ['bulk actions', 'string']];
+    const rows = byTier({ short, full: [...MANY_JOBS.filter(([path]) => path !== 'migrate'), ...POSTGRES_ONLY] });
     itSurvives(rows, async () => ({ storage: 'postgres', postgresUrl: await postgresUrl() }));
   });
 });

@@ -166,12 +166,47 @@ const PATHS = {
   async 'bulk actions'() {
     const queue = await seed(await open(), { delayMs: HOUR });
     const states = { run: ['delayed'], cancel: ['delayed', 'ready', 'active'], retry: ['cancelled'], delete: ['ready'] };
-    // PostgreSQL returns the jobs that a statement has changed, so the manual advises a limit.
-    const limit = settings.storage === 'postgres' ? MANY / 8 : MANY;
-    for (const action in states) {
-      const filter = { type: 'large', states: states[action] };
-      for (let done = 0; done < MANY; done += limit) assert.equal((await queue.bulk(action, filter, { limit })).count, limit);
+    for (const action in states) assert.equal((await queue.bulk(action, { type: 'large', states: states[action] })).count, MANY);
+  },
+
+  async 'concurrent calls that change nothing'() {
+    const queue = await seed(await open());
+    const codes = await Promise.all([...ids, 'missing'].map((id) => queue.retry(id).catch(({ code }) => code)));
+    assert.deepEqual(codes, [...ids.map(() => 'not_dead'), 'not_found']);
+  },
+
+  async 'a remote worker, and its expired leases'() {
+    const queue = await seed(await open({ remoteTypes: ['large'] }));
+    const api = await createHandler(queue, { path: '/a', identify: () => ({ name: 'ada', scopes: ['work'] }) });
+    cleanUps.unshift(() => api.close());
+    const init = (body) => ({ method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+    const post = async (verb, body) => (await api.fetch(new Request(`http://127.0.0.1/a/work/${verb}`, init(body)))).json();
+    async function claimAll() {
+      const leases = [];
+      while (leases.length < MANY) {
+        const { jobs } = await post('claim', { limit: 1000, lease_ms: HOUR, wait_ms: 30_000 });
+        leases.push(...jobs.map(({ id, epoch }) => ({ id, epoch })));
+      }
+      return leases;
     }
+    const requests = (await claimAll()).map((lease) => ({ lease }));
+    await queue.internals.storage.extend(requests, 1);
+    for (let reaped = 0; reaped < MANY;) reaped += await queue.internals.storage.reap(MANY - reaped);
+    const replies = await post('ack', await claimAll());
+    assert.deepEqual(new Set(replies.map(({ status }) => status)), new Set(['ok']));
+  },
+
+  async "a parent's children"() {
+    const queue = await open();
+    const { storage } = queue.internals;
+    await queue.enqueue({ id: 'parent', type: 'parent' });
+    const [lease] = await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: HOUR });
+    const payload = JSON.stringify(valueOf());
+    for (const id of ids) await storage.enqueue([{ id, queue: 'default', type: 'large', payload, parent: 'parent' }], { lease });
+    await storage.release(lease, { inMs: HOUR, forChildren: true });
+    await queue.cancel('parent', { children: true });
+    assert.equal((await queue.bulk('retry', { states: ['cancelled'] })).count, MANY + 1);
+    assert.equal((await queue.bulk('cancel', { states: ['ready', 'delayed'] })).count, MANY + 1);
   },
 
   'a full storage': async () => assert.rejects(seed(await open()), { code: 'storage_full' }),

@@ -188,6 +188,9 @@ JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND
 export const REPEATED_SETTLES = prepare('orchd_repeated_settles', 'worker').as(`
 SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::text[]) AS call (id, settle) JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.settle = call.settle`);
 
+/** Only a death notice needs the payload, and it leaves out a large one too. */
+const REAPED_PAYLOAD = `CASE WHEN job.state = 'dead' AND octet_length(job.payload) <= ${2 ** 20} THEN job.payload ELSE 'null' END AS payload`;
+
 const NEXT_EXPIRY = `(SELECT ${NOW} AS reaped_at, min(lease_until) AS next_expiry_at FROM ${activeJobs('lease_until', '$3')}) AS leases`;
 
 /**
@@ -203,7 +206,7 @@ export const REAP = prepare('orchd_reap', 'worker').as(
   FROM ${activeJobs('id, epoch, holder, lease_until', '$3', `AND lease_until < (SELECT least(${NOW}, $4::bigint)) LIMIT $1 FOR UPDATE SKIP LOCKED`)} LIMIT $1`,
     '',
     `${NEXT_EXPIRY} LEFT JOIN ended ON true`,
-    JOB_COLUMNS,
+    JOB_COLUMNS.replace('job.payload', REAPED_PAYLOAD),
   ),
 );
 

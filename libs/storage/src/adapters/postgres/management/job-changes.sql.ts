@@ -1,12 +1,22 @@
 import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/saved-values.js';
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import { AWAIT_STANDBY, matches, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
+import {
+  AWAIT_STANDBY,
+  JOB_BYTES,
+  matches,
+  NOTIFIED,
+  notifyWaiting,
+  NOW,
+  prepare,
+  sinceVersion2,
+  untilFull,
+} from '../connection/statement.sql.js';
 import type { Statement } from '../connection/statement.sql.js';
 import { IS_COMPOSED } from '../delivery/settle.sql.js';
 import { CLEAN_UP_OWED, CLEAN_UP_SKIPPED, HAS_CLEAN_UP, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
-/** An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row. */
+/** An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row, and neither do those that do not fit into the reply. */
 export interface JobChange {
   /** Skips locked jobs, so it cannot deadlock. */
   readonly batch: Statement;
@@ -19,20 +29,28 @@ interface ChangeOptions {
   readonly change: string;
   readonly lock?: 'UPDATE' | 'NO KEY UPDATE';
   readonly where?: string;
+  /** If not all jobs fit into the reply, those with a lower rank are changed first. */
+  readonly rank?: string;
 }
 
 const IS_NOT_EMPTIED = sinceVersion2('job.emptied IS NULL', 'true');
 const IS_HELD = matches('job.id', 'held.id');
+/** Removing the job that another one waits for would let a worker start that other job before the next statement has removed it. */
+const WAITING_FIRST = sinceVersion2(
+  `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL THEN 2 WHEN job.waits_for = 'group' THEN 0 ELSE 1 END`,
+  '0',
+);
 
-function changeJobs(name: string, { change, lock = 'NO KEY UPDATE', where = 'true' }: ChangeOptions): JobChange {
+function changeJobs(name: string, { change, lock = 'NO KEY UPDATE', where = 'true', rank = '0' }: ChangeOptions): JobChange {
   const text = (timeout: string, onLocked: string): string => `
 WITH locked AS MATERIALIZED (
-  SELECT job.id, job.epoch, job.state, job.cancel_requested, job.starts, job.created_at, job.xmin AS version
+  SELECT job.id, job.epoch, job.state, job.cancel_requested, job.starts, job.created_at, job.xmin AS version,
+    place, ${rank} AS rank, ${JOB_BYTES}
   FROM ${timeout}unnest($1::text[], $2::text[]) WITH ORDINALITY AS call (id, states, place)
   JOIN orchd.job ON ${matches('job.id', 'call.id')} AND strpos(call.states, job.state) > 0 AND ${where}
   ORDER BY place FOR ${lock} OF job ${onLocked}
 ),
-held AS MATERIALIZED (SELECT *, nextval('orchd.tick') AS turn, ${NOW} AS now FROM locked),
+held AS MATERIALIZED (SELECT *, nextval('orchd.tick') AS turn, ${NOW} AS now FROM ${untilFull('locked', 'rank, place')} ORDER BY place),
 ${change}
 SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED}, ${SEND_TIMEOUT} FROM job`;
   const timeout = `(SELECT set_config('lock_timeout', $3, true) OFFSET 0) AS timeout, `;
@@ -67,8 +85,12 @@ notified AS (
   FROM job WHERE state <> 'cancelled' AND NOT is_repeat
 )`;
 
-export const CANCEL = changeJobs('cancel', { where: `NOT ${HAS_CLEAN_UP}`, change: cancelJobs(sinceVersion2(IS_ARMED, 'false')) });
-export const FORCE_CANCEL = changeJobs('force_cancel', { change: cancelJobs('false') });
+export const CANCEL = changeJobs('cancel', {
+  where: `NOT ${HAS_CLEAN_UP}`,
+  rank: WAITING_FIRST,
+  change: cancelJobs(sinceVersion2(IS_ARMED, 'false')),
+});
+export const FORCE_CANCEL = changeJobs('force_cancel', { rank: WAITING_FIRST, change: cancelJobs('false') });
 
 export const PROMOTE_EARLY = changeJobs('promote', {
   change: `
@@ -141,6 +163,7 @@ hinted AS (
 
 export const DELETE = changeJobs('delete', {
   lock: 'UPDATE',
+  rank: WAITING_FIRST,
   change: `
 job AS (DELETE FROM orchd.job USING held WHERE ${IS_HELD} RETURNING job.*),${sinceVersion2(AS_CANCELLED)}
 notified AS (SELECT)`,
@@ -180,6 +203,11 @@ job AS (SELECT * FROM finished UNION ALL SELECT * FROM waiting_job),
 ${notifyWaiting('job WHERE $6 IS NOT NULL')}`,
 }).single;
 
-/** Reads the jobs in $1, in order to report that a change was already made or cannot be made. */
+const UNCHANGED = `(
+  SELECT job.id, place, ${JOB_BYTES} FROM unnest($2::text[]) WITH ORDINALITY AS call (id, place) JOIN orchd.job ON ${matches('job.id', 'call.id')}
+) AS unchanged`;
+
+/** Reads the changed jobs in $1 again. It also reads those in $2 that fit into the reply, to report why a change was not made. */
 export const GET_REPLICATED = prepare('orchd_get_replicated', 'write').as(`
-SELECT ${JOB_COLUMNS}, ${AWAIT_STANDBY}, ${SEND_TIMEOUT} FROM orchd.job WHERE id = ANY ($1::text[])`);
+SELECT ${JOB_COLUMNS}, ${AWAIT_STANDBY}, ${SEND_TIMEOUT} FROM orchd.job
+WHERE id = ANY ($1::text[] || ARRAY(SELECT id FROM ${untilFull(UNCHANGED, 'place')}))`);

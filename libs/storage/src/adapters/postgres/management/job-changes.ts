@@ -2,6 +2,7 @@ import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, OrchdError } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate } from '../../../contract/index.js';
 import { assertInStates } from '../../../contract/expected-states.js';
+import { mayBeFull } from '../../../contract/reply-size.js';
 import { jobWasCleanedUp } from '../../../contract/saved-values.js';
 import type { LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
@@ -39,7 +40,7 @@ const JOBS_PER_STATEMENT = 250;
 
 /** An operator's actions on single jobs. Concurrent calls of the same action share a statement. */
 export class JobChanges {
-  readonly #batchers = new Map<JobChange, CommandBatcher<Call, Outcome>>();
+  readonly #batchers = new Map<JobChange, CommandBatcher<Call, Outcome | null>>();
   readonly #running = new Set<Promise<unknown>>();
 
   constructor(
@@ -115,10 +116,12 @@ export class JobChanges {
   }
 
   #change(change: JobChange, call: Call): Promise<Outcome> {
-    const send = (calls: readonly Call[]): Promise<(Outcome | Error)[]> => this.#apply(change.batch, calls);
-    const batcher = this.#batchers.get(change) ?? new CommandBatcher({ send, limit: JOBS_PER_STATEMENT, keyOf: ({ id }) => id });
+    const send = (calls: readonly Call[]): Promise<(Outcome | Error | null)[]> => this.#apply(change.batch, calls);
+    const batcher =
+      this.#batchers.get(change) ??
+      new CommandBatcher({ send, limit: JOBS_PER_STATEMENT, keyOf: ({ id }) => id, isPostponed: (outcome) => !outcome });
     this.#batchers.set(change, batcher);
-    const batched = batcher.push(call);
+    const batched = batcher.push(call) as Promise<Outcome>;
     // A locked job continues on its own, so that the next batch is not delayed.
     return this.#track(batched.then((outcome) => (wasMissed(call, outcome) ? this.#changeOne(change.single, call) : outcome)));
   }
@@ -132,28 +135,36 @@ export class JobChanges {
     }
   }
 
-  /** The change is committed after the first statement, so a failure of the second one only fails the calls that changed nothing (R15). */
-  async #apply(statement: Statement, calls: readonly Call[], values: readonly unknown[] = []): Promise<(Outcome | Error)[]> {
+  /**
+   * The change is committed after the first statement, so a failure of the second one only fails the calls that changed nothing (R15). A
+   * call gets null if a full reply may have left it out. That never happens to a lone call.
+   */
+  async #apply(statement: Statement, calls: readonly Call[], values: readonly unknown[] = []): Promise<(Outcome | Error | null)[]> {
     const rows = await this.run<JobRow>(statement, [calls.map(({ id }) => id), calls.map(({ states }) => states.join()), ...values]);
     if (rows.some(({ is_composed }) => is_composed)) await this.reconcile();
     const changed = new Map(rows.map((row) => [row.id, row]));
     // The trigger may change a composed job again after the statement has returned it, so such a job is read a second time.
     const isDelete = statement === DELETE.batch || statement === DELETE.single;
     const mayDiffer = (row: JobRow): boolean => !isDelete && row.is_composed === true && row.finished_at === null;
-    const unknown = calls.map(({ id }) => id).filter((id) => !changed.has(id) || mayDiffer(changed.get(id)!));
-    const found = await this.#find(unknown).catch((error: Error) => error);
+    const isCut = mayBeFull(rows);
+    const unchanged = isCut ? [] : calls.map(({ id }) => id).filter((id) => !changed.has(id));
+    const reread = rows.filter(mayDiffer).map(({ id }) => id as string);
+    const found = await this.#find(reread, unchanged).catch((error: Error) => error);
+    const isFindCut = !(found instanceof Error) && mayBeFull(unchanged.flatMap((id) => found.get(id) ?? []));
     return calls.map(({ id }) => {
       const row = changed.get(id);
+      if (row === undefined && isCut) return null;
       if (found instanceof Error) return row === undefined ? found : { isChanged: true, job: decodeJob(row) };
       const job = found.get(id) ?? null;
-      if (row === undefined) return { isChanged: false, job };
+      if (row === undefined) return job === null && isFindCut ? null : { isChanged: false, job };
       // A worker may already have finished the job.
       return { isChanged: true, job: job?.finishedAt === null ? job : decodeJob(row) };
     });
   }
 
-  async #find(ids: readonly string[]): Promise<Map<string, JobRecord>> {
-    const rows = ids.length === 0 ? [] : await this.run<JobRow & { id: string }>(GET_REPLICATED, [ids]);
+  async #find(changed: readonly string[], unchanged: readonly string[]): Promise<Map<string, JobRecord>> {
+    const rows =
+      changed.length + unchanged.length === 0 ? [] : await this.run<JobRow & { id: string }>(GET_REPLICATED, [changed, unchanged]);
     return new Map(rows.map((row) => [row.id, decodeJob(row)]));
   }
 }
