@@ -1,4 +1,5 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { getRelative } from '../job/paced-reads.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { actedOnFacts, actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
 
@@ -30,7 +31,7 @@ export class Ancestry {
   /** Resolves with null if the job is not a child, or if its parent has been deleted. */
   async parentOf({ parent: id, createdAt }: JobRecord): Promise<JobRecord | null> {
     if (id === undefined) return null;
-    if (!this.#parents.has(id)) this.#parents.set(id, this.storage.get(id));
+    if (!this.#parents.has(id)) this.#parents.set(id, getRelative(this.storage, id));
     const parent = await this.#parents.get(id)!;
     // An unrelated job may have reused the id of a deleted parent.
     return parent?.children && parent.createdAt <= createdAt ? parent : null;

@@ -1,5 +1,6 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StatesOption, type StorageAdapter } from '@orchd/storage/core';
 import { isUndecryptable } from '@orchd/storage/internal';
+import { getRelative } from '../job/paced-reads.js';
 import { firstSaved, savedValues } from '../saved/saved-values.js';
 import { currentWaits } from '../saved/wait-changes.js';
 import type { Ancestry } from './ancestry.js';
@@ -50,7 +51,7 @@ export interface ActionRules {
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Whether a job must be changed after the rest of its page. `isRelative` is true if `first` has yielded the job. */
-  readonly goesLast?: (job: JobRecord, isRelative: boolean, context: ActionContext) => boolean;
+  readonly goesLast?: (job: JobRecord, isRelative: boolean) => boolean;
   /** Whether a job can leave the chosen states between the check in `apply` and its change. */
   readonly isRacy?: (context: ActionContext) => boolean;
   /** Resolves with false if the job was not changed. */
@@ -123,9 +124,9 @@ async function* parents(jobs: readonly JobRecord[], context: PageContext): Async
   yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.ancestry.parentOf(job)));
 }
 
-/** In a group with a limit of 1, a delayed job can hold the slot. Its loss would start the next job, which the action would then skip. */
-function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean, { states }: ActionContext): boolean {
-  if (states.includes('active') || (isParent && waitsFor === 'children')) return false;
+/** In a group with a limit of 1, a delayed job can hold the slot. Its loss would start the next job before the action has reached it. */
+function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean): boolean {
+  if (isParent && waitsFor === 'children') return false;
   return state === 'delayed' && group?.limit === 1 && waitsFor !== 'group';
 }
 
@@ -140,7 +141,7 @@ async function* failedChildren(
   const firstOutcomes = await Promise.all(candidates.map(({ id }) => firstSaved(storage, id, { of: 'outcomes', brief: true })));
   for (const parent of candidates.filter((_, i) => firstOutcomes[i])) {
     for await (const outcomes of savedValues(storage, parent.id, { of: 'outcomes', brief: true })) {
-      const children = await Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => storage.get(name)));
+      const children = await Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => getRelative(storage, name)));
       // An unrelated job may have reused the id of a deleted child.
       yield children.filter((child) => child?.parent === parent.id);
     }

@@ -1,5 +1,6 @@
 import { hasCode, OrchdError, requireCapability, type CancelOptions, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { assertInStates, isUndecryptable } from '@orchd/storage/internal';
+import { getRelative, getTogether } from '../job/paced-reads.js';
 import type { JobEvents } from '../handler/job-events.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { savedNames } from '../saved/saved-values.js';
@@ -13,7 +14,7 @@ const STOP_TIMEOUT_MS = 3000;
 export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: CancelOptions): Promise<JobRecord> {
   if (options?.dead) await assertNotSuperseded(storage, id);
   // An older service or another adapter may ignore `states`, and no capability reveals a subclass that drops the option.
-  if (options?.states) assertInStates(await storage.get(id), options.states);
+  if (options?.states) assertInStates(await getTogether(storage, id), options.states);
   const job = await storage.cancel(id, options);
   if (job.state === 'cancelled') events.emitCancelled(storage, job);
   return job;
@@ -91,7 +92,7 @@ export async function cancelTree(
   async function* allChildren(parent: JobRecord): AsyncGenerator<JobRecord[]> {
     for (const kind of ['open', 'outcomes'] as const) {
       for await (const ids of childrenOf(parent, kind)) {
-        const found = await Promise.all(ids.map((childId) => storage.get(childId)));
+        const found = await Promise.all(ids.map((childId) => getRelative(storage, childId)));
         // An unrelated job may have reused the id of a deleted child.
         yield found.filter((child): child is JobRecord => child?.parent === parent.id);
       }

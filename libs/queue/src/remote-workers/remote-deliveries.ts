@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage/core';
 import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
+import { getPaced } from '../job/paced-reads.js';
 import { shorten } from '../handler/failure-text.js';
 import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
@@ -62,7 +63,7 @@ export class RemoteDeliveries {
     const [outcome] = await this.storage.extend([request], leaseMs);
     if (outcome === 'lost') return outcome;
     // A slow read must not cost the worker its job, and the next heartbeat checks the time limit again.
-    const job = await this.storage.get(request.lease.id).catch(() => null);
+    const job = await getPaced(this.storage, request.lease.id).catch(() => null);
     if (job === null || !isHeld(job, request.lease)) return outcome!;
     this.roster.holds(job.owner, job, leaseMs);
     for (const loss of losses) this.#events.emitLoss(job, loss);
@@ -78,7 +79,7 @@ export class RemoteDeliveries {
 
   /** Marks the job as done. It also succeeds if the job no longer exists, because the first ack may have removed it. */
   async ack(lease: Lease, result: unknown = null): Promise<void> {
-    const job = await this.storage.get(lease.id);
+    const job = await getPaced(this.storage, lease.id);
     if (job === null) return;
     const { text, losses } = resultText(result ?? undefined, LIMITS.text);
     await this.#fenced(isHeld(job, lease) ? this.outcomes.ack({ job }, text) : this.storage.ack(lease, text, { remove: job.removeOnDone }));
@@ -91,12 +92,12 @@ export class RemoteDeliveries {
   /** Records a failed attempt. Like `ack`, it also succeeds if the job no longer exists. */
   async nack(lease: Lease, failure: RemoteFailure): Promise<void> {
     const error: JobError = { code: failure.dead ? 'discarded' : 'failed', message: shorten(failure.message, LIMITS.errorMessage) };
-    await this.#fenced(this.#fail(await this.storage.get(lease.id), lease, error, failure));
+    await this.#fenced(this.#fail(await getPaced(this.storage, lease.id), lease, error, failure));
   }
 
   /** Returns the job to its queue after `inMs`, without using an attempt. */
   async release(lease: Lease, inMs = 0): Promise<void> {
-    const job = await this.storage.get(lease.id);
+    const job = await getPaced(this.storage, lease.id);
     await this.#fenced(this.storage.release(lease, { inMs }));
     if (job === null || !isHeld(job, lease)) return;
     this.#events.warnIfTimestamp(job, 'in_ms', inMs);
@@ -104,7 +105,7 @@ export class RemoteDeliveries {
   }
 
   async #percentOf({ id }: Lease, reported: unknown): Promise<number> {
-    const job = typeof reported === 'number' ? null : await this.storage.get(id).catch(() => null);
+    const job = typeof reported === 'number' ? null : await getPaced(this.storage, id).catch(() => null);
     return percentOf(reported, job?.progress?.percent ?? 0);
   }
 

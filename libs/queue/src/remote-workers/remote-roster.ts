@@ -1,4 +1,5 @@
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { getPaced } from '../job/paced-reads.js';
 import type { Fleet } from '../fleet/fleet.js';
 import { REPORTED, type ProcessStatus } from '../fleet/process.js';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
@@ -128,7 +129,7 @@ export class RemoteRoster extends PeriodicService {
   async #dropLostJobs({ jobs }: Entry, nowMs: number): Promise<void> {
     for (const { id, untilMs } of jobs.values()) if (untilMs < nowMs) jobs.delete(id);
     const dropIfLost = async ({ id, epoch }: HeldJob): Promise<void> => {
-      const job = await this.storage.get(id);
+      const job = await getPaced(this.storage, id);
       const isHeld = job?.state === 'active' && job.epoch === epoch;
       if (!isHeld && jobs.get(id)?.epoch === epoch) jobs.delete(id);
     };

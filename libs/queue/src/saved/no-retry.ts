@@ -2,6 +2,7 @@
 // The fact is a signal with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent.
 import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { NO_RETRY_SIGNAL } from '@orchd/storage/internal';
+import { getRelative } from '../job/paced-reads.js';
 import { parseStored } from '../job/job.js';
 import { idPrefix } from './child-ids.js';
 import { RESERVED_PREFIXES } from './reserved.js';
@@ -71,7 +72,7 @@ async function markChildren(
   for (const kind of ['open', 'outcomes'] as const) {
     for await (const page of savedValues(storage, id, { of: kind, prefix, brief: true })) {
       const found = await Promise.all(
-        page.map(async ({ name, state }) => (state !== 'done' && (await selects(name)) ? storage.get(name) : null)),
+        page.map(async ({ name, state }) => (state !== 'done' && (await selects(name)) ? getRelative(storage, name) : null)),
       );
       // An unrelated job may have reused the id of a deleted child.
       const children = found.filter((child): child is JobRecord => child?.parent === id);

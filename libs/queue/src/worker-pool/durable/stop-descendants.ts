@@ -1,4 +1,5 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { getRelative } from '../../job/paced-reads.js';
 import type { JobEvents } from '../../handler/job-events.js';
 import { cleanUpPrefixes } from '../../saved/clean-up-children.js';
 import { savedNames } from '../../saved/saved-values.js';
@@ -23,7 +24,7 @@ export async function stopDescendants(
       const spared = parent.cleanUp ? await cleanUpPrefixes(storage, parent) : [];
       const ids = page.filter((id) => !spared.some((prefix) => id.startsWith(prefix)));
       if (kind === 'open') await Promise.all(ids.map((id) => cancelIfOpen(storage, events, id)));
-      for (const child of await Promise.all(ids.map((id) => storage.get(id)))) {
+      for (const child of await Promise.all(ids.map((id) => getRelative(storage, id)))) {
         // An unrelated job may have reused the id of a deleted child.
         if (child?.parent !== parent.id) continue;
         if (child.finishedAt === null) open = 'children';
