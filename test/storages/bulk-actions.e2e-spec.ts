@@ -1,12 +1,13 @@
 // Every bulk action runs while workers take the jobs that it has listed. The handlers keep a ledger, which the final states must match.
-import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { JobState, StorageSettings } from '@orchd/storage';
 import { setImmediate } from 'node:timers/promises';
 import { createQueue, type CreateQueueOptions, type Queue } from '../../libs/queue/src/standalone/index.js';
 import type { BulkAction, BulkOptions } from '../../libs/queue/src/management/bulk-types.js';
-import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
-import { REDIS, RedisFixture } from '../harness/redis.js';
+import { describeQueues } from '../harness/every-storage.js';
+import { byTier, eventually, ServiceFixture } from '../harness/index.js';
+
+jest.setTimeout(300_000);
 
 const JOBS = 60;
 const WORKERS = 8;
@@ -54,13 +55,13 @@ class Round {
 }
 
 /** `block` fills a group with a job that awaits its retry, and with jobs that wait for its slot. `started` lists those that have run. */
-async function openWithGroups(settings: StorageSettings) {
+async function openWithGroups(settings: StorageSettings, payload = '') {
   const started: string[] = [];
   const blocker = { backoff: { delayMs: HOUR_MS }, handle: () => Promise.reject(new Error('declined')) };
   const queue = await open({ ...settings, workers: WORKERS, handlers: { blocker, order: ({ id }) => started.push(id) } });
   async function block(key: string, waiting: number): Promise<string[]> {
     const ids = Array.from({ length: waiting + 1 }, (_, i) => `${key}-${1000 + i}`);
-    await queue.enqueueMany(ids.map((id, i) => ({ id, type: i === 0 ? 'blocker' : 'order', group: { key, limit: 1 } })));
+    await queue.enqueueMany(ids.map((id, i) => ({ id, payload, type: i === 0 ? 'blocker' : 'order', group: { key, limit: 1 } })));
     await eventually('a retry', async () => (await queue.get(ids[0]!))?.state === 'delayed');
     return ids;
   }
@@ -102,7 +103,7 @@ describe('cancelling the delayed jobs of a blocked group', () => {
   });
 });
 
-function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings>): void {
+function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings>, payload: string): void {
   it('changes only the jobs that are still in the chosen states', async () => {
     const settings = await place();
     let round!: Round;
@@ -114,7 +115,7 @@ function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings
     async function prepare(name: string, delayMs?: number): Promise<void> {
       round = new Round(name);
       await worker.pause('default');
-      await operator.enqueueMany(round.ids.map((id) => ({ type: 'order', id, delayMs, maxAttempts: 1, meta: { round: name } })));
+      await operator.enqueueMany(round.ids.map((id) => ({ type: 'order', id, payload, delayMs, maxAttempts: 1, meta: { round: name } })));
     }
 
     /** Delays the action's changes until `interfere` has run and the workers are busy. Resolves with the ids that the action reports. */
@@ -176,17 +177,18 @@ function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings
   });
 
   it('starts no job of a blocked group, and no waiting parent', async () => {
-    const { queue, started, block } = await openWithGroups(await place());
+    const { queue, started, block } = await openWithGroups(await place(), payload);
     for (const action of ['cancel', 'delete'] as const) {
-      for (const states of [['delayed'], ['delayed', 'ready']] as const) {
+      for (const states of [['delayed'], ['delayed', 'ready'], ['delayed', 'ready', 'active']] as const) {
+        if (action === 'delete' && states.length === 3) continue;
         const key = `${action}-${states.length}`;
-        await block(key, 10);
+        await block(key, JOBS);
         // The first parent waits for a job that blocks a group, and the second one for a job behind it.
         const group = { key: `${key}-children`, limit: 1 };
         await queue.enqueue({ type: 'order', children: [{ type: 'blocker', group }] });
         await queue.enqueue({ type: 'order', children: [{ type: 'order', group }] });
         await eventually('two retries', async () => (await queue.search({ state: 'delayed', retrying: true })).jobs.length === 2);
-        expect(await queue.bulk(action, { states })).toMatchObject({ count: 15, skipped: 0 });
+        expect(await queue.bulk(action, { states })).toMatchObject({ count: JOBS + 5, skipped: 0 });
       }
     }
     await queue.untilEmpty();
@@ -194,29 +196,9 @@ function itKeepsTheLedger(place: () => StorageSettings | Promise<StorageSettings
   });
 }
 
-describe('bulk actions in memory', () => itKeepsTheLedger(() => ({ storage: 'memory' })));
-
-describe('bulk actions on the WAL', () => itKeepsTheLedger(() => ({ storage: 'wal', dataDir: orchd.folder() })));
-
-describe('bulk actions on a shared directory', () =>
-  itKeepsTheLedger(() => ({ storage: 'wal', dataDir: orchd.folder(), shareDataDir: true })));
-
-describe('bulk actions on a remote service', () =>
-  itKeepsTheLedger(async () => {
-    const { url } = await orchd.start({ flags: ['--role', 'api', '--remote-types', 'order'] });
-    return { storage: 'remote', remoteUrl: url };
-  }));
-
-describeWith([REDIS], 'bulk actions on Redis', () => {
-  const redis = new RedisFixture();
-  itKeepsTheLedger(() => ({ storage: 'redis', redisUrl: redis.server.url }));
-});
-
-describePostgres('bulk actions on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
-  });
-  afterAll(() => server.stop());
-  itKeepsTheLedger(() => ({ storage: 'postgres', postgresUrl: server.url() }));
+describeQueues(orchd, (place, kind) => {
+  const short = kind === 'redis' || kind === 'postgres' ? [300_000] : [];
+  describe.each([0, ...byTier({ short, full: [10_000, 300_000] })])('with payloads of %i bytes, an action', (bytes) =>
+    itKeepsTheLedger(place, 'x'.repeat(bytes)),
+  );
 });

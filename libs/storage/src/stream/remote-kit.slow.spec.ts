@@ -1,3 +1,5 @@
+import { describePadded } from '../testing/padded-kit.fixture.js';
+import { byTier } from '../testing/tier.fixture.js';
 import { RemoteStorageAdapter } from '../adapters/remote/index.js';
 import { WalFixture } from '../adapters/wal/wal.fixture.js';
 import { describeStorageAdapter } from '../testing/index.js';
@@ -11,3 +13,4 @@ const kit = {
 
 describeStorageAdapter('RemoteStorageAdapter on a WAL', { ...kit, seeds: 0, checksStates: true });
 describe('RemoteStorageAdapter on a WAL', () => describeWalks(kit));
+if (byTier({ short: false, full: true })) describe('RemoteStorageAdapter on a WAL', () => describePadded(kit, 6_000_000));

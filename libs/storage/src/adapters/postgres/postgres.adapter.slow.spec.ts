@@ -1,8 +1,13 @@
 import { describeStorageAdapter } from '../../testing/index.js';
+import { describePadded } from '../../testing/padded-kit.fixture.js';
+import { byTier } from '../../testing/tier.fixture.js';
 import { usePostgresKit } from './kit.fixture.js';
 import { describePostgres } from './postgres-server.fixture.js';
 
 describePostgres('PostgreSQL', () => {
+  const kit = usePostgresKit();
   // The random walks are in walks.slow.spec.ts.
-  describeStorageAdapter('PostgresStorageAdapter', { ...usePostgresKit(), seeds: 0, checksStates: true });
+  describeStorageAdapter('PostgresStorageAdapter', { ...kit, seeds: 0, checksStates: true });
+  // The cases about rates measure real time, which such payloads would use up.
+  if (byTier({ short: false, full: true })) describePadded(kit, 6_000_000, /^(claim$|a claim|groups|cancel|promote|redrive)/);
 });

@@ -1,4 +1,6 @@
 import { describeStorageAdapter } from '../../testing/index.js';
+import { describePadded } from '../../testing/padded-kit.fixture.js';
+import { byTier } from '../../testing/tier.fixture.js';
 import { add, take, useRedis } from './adapter.fixture.js';
 import { redisKit } from './kit.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
@@ -8,6 +10,7 @@ describeRedis('Redis', () => {
 
   // The random walks are in walks.slow.spec.ts.
   describeStorageAdapter('RedisStorageAdapter', { ...redisKit(redis), seeds: 0, checksStates: true });
+  describePadded(redisKit(redis), 300_000, byTier({ short: /^(claim|groups .*)$/, full: undefined }));
 
   it('keeps the message of a requeue as the error of its job', async () => {
     const { adapter } = await redis.space.opened();
