@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../contract/index.js';
 import { COUNTED_SETS } from '../lua/counters.lua.js';
-import { REPLY_BUDGET } from '../lua/job.lua.js';
+import { REPLY_BUDGET, REPLY_BYTES } from '../lua/job.lua.js';
 import { TRANSITION_RULES } from '../lua/parts.js';
 import { lazyModule, scopedFunction } from '../lua/script.js';
 import { PAUSE_EXPIRY } from '../management/pause.lua.js';
@@ -128,7 +128,8 @@ end
 local function serve_claim(queue)
   local limit, lease_ms, owner, promotion = tonumber(next_arg()), next_arg(), next_arg(), next_arg()
   local rate_jobs, rate_per_ms, max_active, type_names = tonumber(next_arg()), tonumber(next_arg()), tonumber(next_arg()), next_arg()
-  if reply_bytes_left <= 0 or type_names ~= '' and scans_left <= 0 then return false end
+  -- A claim that got only the small rest of a reply would look like the end of a backlog.
+  if reply_bytes_left < ${0.75 * REPLY_BYTES} or type_names ~= '' and scans_left <= 0 then return false end
 
   if promotion ~= '0' then
     promote_due()

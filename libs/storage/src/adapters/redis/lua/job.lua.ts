@@ -156,7 +156,7 @@ end
 `;
 
 /** A reply stops growing at this size, because it must arrive in time on a slow network and other replies queue behind it. */
-const REPLY_BYTES = 2 ** 19;
+export const REPLY_BYTES = 2 ** 19;
 
 /** Tracks the size of a reply. Only external fields count, because a hash is always small. */
 export const REPLY_BUDGET = `

@@ -40,18 +40,20 @@ const MAX_RESTARTS = 2;
  * turns with those of enqueues and workers.
  */
 export class JobActions {
-  /** A reply is undefined if the action did not run, because earlier actions filled the reply. */
-  readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | undefined>>;
+  /** A reply is null if the action did not run, because other actions filled the reply. */
+  readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | null>>;
+  /** The latest unanswered action of `revise` for each job. It may be waiting for its turn, and a cancellation must not overtake it. */
+  readonly #revisions = new Map<string, Promise<unknown>>();
   readonly #onEnded: (id: string) => void;
 
   /** @param onEnded is called for a job that may have been cancelled or deleted */
   constructor(runner: ScriptRunner, limiter: ConcurrencyLimiter, onEnded: (id: string) => void) {
-    const batcher = (script: Script): CommandBatcher<Action, ActionReply | undefined> =>
-      new CommandBatcher<Action, ActionReply | undefined>({
+    const batcher = (script: Script): CommandBatcher<Action, ActionReply | null> =>
+      new CommandBatcher<Action, ActionReply | null>({
         limiter,
         limit: MAX_WEIGHT,
         weigh: ({ args }) => weightOf(args.at(-1)),
-        isPostponed: (reply) => reply === undefined,
+        isPostponed: (reply) => reply === null,
         // These decide the order of jobs in a group. Updates share their batcher, so that no job starts with its old payload.
         isOrdered: ({ name }) => name === 'redrive' || name === 'promote' || name === 'update',
         async send(actions) {
@@ -96,15 +98,26 @@ export class JobActions {
 
   /** Resolves when every action has received its reply. */
   async idle(): Promise<void> {
+    await Promise.all(this.#revisions.values());
     await Promise.all(Object.values(this.#batchers).map((batcher) => batcher.idle()));
   }
 
   async #send(action: Action): Promise<ActionReply> {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
     const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
-    const reply = await this.#batchers[retires ? 'retire' : marks ? 'markNoRetry' : 'revise'].push(action);
-    if (retires) this.#onEnded(action.id);
+    if (!retires) return (await (marks ? this.#batchers.markNoRetry.push(action) : this.#revise(action)))!;
+    if (this.#revisions.has(action.id)) await this.#revisions.get(action.id);
+    const reply = await this.#batchers.retire.push(action);
+    this.#onEnded(action.id);
     return reply!;
+  }
+
+  #revise(action: Action): Promise<ActionReply | null> {
+    const reply = this.#batchers.revise.push(action);
+    const forget = (): boolean => this.#revisions.get(action.id) === answered && this.#revisions.delete(action.id);
+    const answered: Promise<unknown> = reply.then(forget, forget);
+    this.#revisions.set(action.id, answered);
+    return reply;
   }
 }
 

@@ -13,9 +13,10 @@ const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISH
 
 /**
  * Builds a script from the functions of the table `actions`. Consecutive actions on different jobs without a group or parent share their
- * index writes. Any other action is written completely on its own, because it can read or change what its neighbors write.
+ * index writes. Any other action is written completely on its own, because it can read or change what its neighbors write. The actions on
+ * jobs that meet the condition `goesLast` run after the others.
  */
-function forEachAction(actions: string): string {
+function forEachAction(actions: string, goesLast = 'false'): string {
   return `
 local actions = {}
 -- The ids of the jobs that are waiting for shared index writes.
@@ -77,18 +78,23 @@ local function mark_retry(job)
   end
 end
 ${actions}
-local replies = {}
+local replies, last = {}, {}
+
+local function run(at, name, id, args, is_last)
+  replies[at] = false
+  if reply_bytes_left <= 0 then return end
+  if sharing[id] then flush() end
+  local job = read_job(id)
+  if job and not is_last and ${goesLast} then return table.insert(last, { at, name, id, args }) end
+  local is_alone = job and (job.limit or job.parent_at)
+  if not is_alone then sharing[id] = true elseif next(sharing) then flush() end
+  replies[at] = job and actions[name](job, {}, args) or 'missing'
+  if is_alone then flush() end
+end
+
 local is_complete, failure = pcall(function()
-  for name in next_arg do
-    if reply_bytes_left <= 0 then break end
-    local id, args = next_arg(), next_list()
-    if sharing[id] then flush() end
-    local job = read_job(id)
-    local is_alone = job and (job.limit or job.parent_at)
-    if not is_alone then sharing[id] = true elseif next(sharing) then flush() end
-    replies[#replies + 1] = job and actions[name](job, {}, args) or 'missing'
-    if is_alone then flush() end
-  end
+  for name in next_arg do run(#replies + 1, name, next_arg(), next_list()) end
+  for _, action in ipairs(last) do run(action[1], action[2], action[3], action[4], true) end
 end)
 -- A damaged job must not leave the jobs before it out of their indexes.
 if next(sharing) then flush() end
@@ -97,6 +103,9 @@ return replies
 `;
 }
 
+/** If such a job were removed before a reply is cut, a worker could start a job that the next call is going to remove. */
+const HOLDS_SLOT = `job.limit and not is_finished(job.is) and job.waits ~= 'group' and job.waits ~= 'children'`;
+
 /**
  * Cancels and deletes jobs. For an active job, `cancel` records the request and notifies all processes, one of which runs the job.
  *
@@ -104,13 +113,14 @@ return replies
  *   Those of `cancel` are `force` and `dead`, each of which is empty if it is not set, and optionally the states in which it applies.
  * - Reads: the jobs.
  * - Writes: the jobs' keys, all indexes, `ctl`, the epoch floor in `fmt`, and the jobs' groups and parents.
- * - Reply: an `ActionReply` for each action. If the jobs are large, only the first actions run, but always at least one.
+ * - Reply: an `ActionReply` for each action. If the jobs are large, it is null for those that did not run. At least one runs.
  */
 export const retire = script(
   'retire',
   'drain',
   PARTS,
-  forEachAction(`
+  forEachAction(
+    `
 local function cancel_waiting(job, fields)
   leave_queue(job)
   if job.mark then redis.call('HDEL', job.key, 'mark') end
@@ -185,7 +195,9 @@ function actions.delete(job, fields, args)
   if not is_finished(job.is) then cancel_waiting(job, fields) end
   delete_finished(job)
   return 'deleted'
-end`),
+end`,
+    HOLDS_SLOT,
+  ),
 );
 
 const SIGNAL = `

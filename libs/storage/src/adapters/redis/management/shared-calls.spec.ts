@@ -75,6 +75,29 @@ describeRedis('concurrent calls on Redis', () => {
     expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 0 });
   });
 
+  it("free a group's slot only after cancelling the large jobs that wait for it", async () => {
+    const job = newJob({ payload: JSON.stringify('x'.repeat(400_000)), group: { key: 'acme', limit: 1 } });
+    const ids = (await adapter.enqueue([job, job, job, job, job])).map(({ id }) => id);
+    const cancels = ids.map((id) => adapter.cancel(id));
+    await cancels[0];
+    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 5 });
+    await Promise.all(cancels);
+  });
+
+  it('cancel a job after its retry, even if that retry waits for an earlier one', async () => {
+    const ids = await fill(4, JSON.stringify('x'.repeat(600_000)));
+    await Promise.all(ids.map((id) => adapter.cancel(id)));
+    const [cancelled] = (await Promise.all([...ids.map((id) => adapter.redrive(id)), adapter.cancel(ids[3]!)])).slice(-1);
+    expect([cancelled!.state, (await adapter.get(ids[3]!))!.state]).toEqual(['cancelled', 'cancelled']);
+  });
+
+  it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
+    const payload = JSON.stringify('x'.repeat(100_000));
+    for (const queue of ['a', 'b']) await adapter.enqueue(Array.from({ length: 5 }, () => newJob({ queue, payload })));
+    const claims = await Promise.all(['a', 'b'].map((queue) => adapter.claim({ queue, limit: 5, owner: 'test', leaseMs: 60_000 })));
+    expect(claims.map(({ length }) => length)).toEqual([5, 5]);
+  });
+
   it('index the jobs that were changed before a damaged one', async () => {
     const id = await add(adapter);
     await damage('bad');
