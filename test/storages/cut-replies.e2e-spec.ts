@@ -87,6 +87,29 @@ describeQueues(new ServiceFixture(), (place, kind) => {
       expect(replies.filter((jobs) => jobs.length === 0)).toEqual([]);
     });
 
+    it('leave no worker without jobs while those of a cut claim are ready', async () => {
+      const queue = await fill(() => ({ queue: 'remote' }), { remoteTypes: ['order'] });
+      const request = { queue: 'remote', limit: 1000, leaseMs: HOUR_MS };
+      const claim = (owner: string) => queue.internals.storage.claim({ ...request, owner, holder: [owner, HOUR_MS] });
+      const replies = await Promise.all(['a', 'b'].map(claim));
+      expect(replies.every((jobs) => jobs.length > 0) || replies.flat().length === count).toBe(true);
+    });
+
+    it('do not wake their parents, if those are cancelled first', async () => {
+      const queue = await fill(() => ({ delayMs: HOUR_MS }), { remoteTypes: ['part'] });
+      await queue.enqueue({ type: 'part', queue: 'unserved', group });
+      const children = [{ type: 'part', queue: 'unserved', payload: 'x'.repeat(bytes), group }];
+      const parents = [];
+      while (parents.length < 60) parents.push((await queue.enqueue({ type: 'order', children })).id);
+      const { jobs } = await queue.list({ queue: 'unserved', states: ['delayed'], limit: 100 });
+      expect(jobs).toHaveLength(60);
+      await queue.resume('default');
+      const cancelled = await Promise.all([...parents, ...jobs.map(({ id }) => id)].map((id) => queue.cancel(id)));
+      const times = cancelled.map(({ finishedAt }) => finishedAt!);
+      expect(Math.max(...times.slice(0, 60))).toBeLessThanOrEqual(Math.min(...times.slice(60)));
+      expect(started).toEqual([]);
+    });
+
     it('each run in one batch', async () => {
       const handleBatch = (jobs: readonly Job[]) => jobs.map(({ id }) => started.push(id));
       const queue = await fill(() => ({}), { handlers: { order: { batch: { size: 50, waitMs: 10 }, handleBatch } } });

@@ -100,12 +100,12 @@ export class JobTable {
     if (this.jobs.pauses.restMs(queue, now) > 0) return null;
     const leases: JobEntry[] = [];
     const event: Events.Claimed = { kind: 'claim', at: now.wall, leases, holder: claimant?.holder, owner: claimant?.owner };
-    // A claim for another process has to be copied into a reply.
-    let room = claimant?.holder ? REPLY_BYTES : Infinity;
+    let room = REPLY_BYTES;
     while (leases.length < limit && room > 0) {
       const entry = this.#states.nextReady(queue, types);
       if (entry === null) break;
-      room -= entry.payload.length;
+      // A claim for another process has to be copied into a reply.
+      if (claimant?.holder) room -= Buffer.byteLength(entry.payload);
       this.#states.move(entry, 'active');
       applyStart(entry, this.#nextEpoch(entry), event);
       leases.push(entry);

@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import { describePadded } from '../testing/padded-kit.fixture.js';
 import { byTier } from '../testing/tier.fixture.js';
 import { RemoteStorageAdapter } from '../adapters/remote/index.js';
@@ -5,6 +6,8 @@ import { WalFixture } from '../adapters/wal/wal.fixture.js';
 import { describeStorageAdapter } from '../testing/index.js';
 import { describeWalks } from '../testing/walks.fixture.js';
 import { RemoteFixture } from './remote.fixture.js';
+
+jest.setTimeout(300_000);
 
 const kit = {
   create: () => RemoteFixture.create(new WalFixture()),

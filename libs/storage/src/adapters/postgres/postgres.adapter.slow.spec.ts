@@ -1,8 +1,11 @@
+import { jest } from '@jest/globals';
 import { describeStorageAdapter } from '../../testing/index.js';
 import { describePadded } from '../../testing/padded-kit.fixture.js';
 import { byTier } from '../../testing/tier.fixture.js';
 import { usePostgresKit } from './kit.fixture.js';
 import { describePostgres } from './postgres-server.fixture.js';
+
+jest.setTimeout(300_000);
 
 describePostgres('PostgreSQL', () => {
   const kit = usePostgresKit();

@@ -1,4 +1,5 @@
 import { CommandBatcher, ConcurrencyLimiter } from '../../../batching/command-batcher.js';
+import { sleep } from '../../../contract/real-time.js';
 import { mayBeFull } from '../../../contract/reply-size.js';
 import { LIMITS, type ClaimRequest, type JobRecord } from '../../../contract/index.js';
 import type { ClaimReply } from '../../../long-poll/pending-claims.js';
@@ -35,7 +36,7 @@ interface PromotedRow {
 type FlatRow = ClaimRow & { readonly priority: number; readonly turn: number };
 
 /** If `isDue` or `hasHints` is true, a claim that was not prepared has delivered nothing. */
-type Attempt = ClaimReply & { readonly isDue?: boolean; readonly hasHints?: boolean };
+type Attempt = ClaimReply & { readonly isDue?: boolean; readonly hasHints?: boolean; readonly isContended?: boolean };
 
 /** Roughly how long competing claims need to commit. A claim that lost its jobs to them polls again after this time. */
 const CONTENDED_MS = 5;
@@ -53,10 +54,12 @@ const MAX_FLAT_TYPES = 32;
 const MAX_BATCHES = 4;
 /** This many jobs of the largest size that HTTP accepts fill a reply, so such a claim needs no sum of sizes. */
 const MAX_UNSIZED = 16;
+/** A cut claim also locks the jobs that it leaves. A remote worker that found only locked jobs, and does not wait, is served after these delays. */
+const CUT_CLAIM_DELAYS_MS = [5, 20, 80, 250, 650];
 
 /** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
-  readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply | null>>();
+  readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, Attempt | null>>();
   readonly #queuesAtLimit = new Set<string>();
   /** For each queue, how many consecutive claims have received all the jobs that they asked for. */
   readonly #fullClaims = new Map<string, number>();
@@ -81,12 +84,23 @@ export class ClaimCalls {
   }
 
   async claim(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
+    let reply = await this.#claimOnce(request, mayDefer);
+    if (request.holder === undefined || request.waitMs) return reply;
+    for (const delayMs of CUT_CLAIM_DELAYS_MS) {
+      if (reply.jobs.length > 0 || !reply.isContended || request.signal?.aborted) break;
+      await sleep(delayMs);
+      reply = await this.#claimOnce(request, mayDefer);
+    }
+    return reply;
+  }
+
+  async #claimOnce(request: ClaimRequest, mayDefer: boolean): Promise<Attempt> {
     const { queue, types, leaseMs, owner, rate, maxActive } = request;
     if (rate !== undefined) return this.#claimPrepared(request, mayDefer);
     const key = [queue, leaseMs, maxActive, mayDefer, request.holder === undefined, owner, ...(types ?? ['*'])].join(' ');
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
-      const send = (requests: readonly ClaimRequest[]): Promise<(ClaimReply | null)[]> => this.#claimTogether(requests, mayDefer);
+      const send = (requests: readonly ClaimRequest[]): Promise<(Attempt | null)[]> => this.#claimTogether(requests, mayDefer);
       // Further batches must leave connections for lease renewals. With `maxActive`, they would only wait for the queue's lock.
       const limiter = new ConcurrencyLimiter(() => (maxActive === undefined && this.connections.pool.isMostlyFree ? MAX_BATCHES : 1));
       batcher = new CommandBatcher({
@@ -136,7 +150,7 @@ export class ClaimCalls {
   }
 
   /** A claim that a full reply has left empty gets null and is repeated, because its worker would take the queue for empty. */
-  async #claimTogether(requests: readonly ClaimRequest[], mayDefer: boolean): Promise<(ClaimReply | null)[]> {
+  async #claimTogether(requests: readonly ClaimRequest[], mayDefer: boolean): Promise<(Attempt | null)[]> {
     const merged = { ...requests[0]!, limit: requests.reduce((sum, request) => sum + request.limit, 0) };
     const reply = await this.#claimPrepared(merged, mayDefer);
     const isFull = isSized(merged) && mayBeFull(reply.jobs);
@@ -147,7 +161,7 @@ export class ClaimCalls {
   }
 
   /** Promoting and reconciling take a lock for the whole schema, so they run outside the transaction of a limited claim. */
-  async #claimPrepared(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
+  async #claimPrepared(request: ClaimRequest, mayDefer: boolean): Promise<Attempt> {
     await this.bookmarks.refresh();
     const first = await this.#attempt(request, false);
     if (!first.isDue && !first.hasHints) return first;
@@ -192,7 +206,14 @@ export class ClaimCalls {
     else if (hasLooked) this.#lockedClaims.delete(queue);
     const contendedMs = (this.#lockedClaims.get(queue) ?? 0) > LOCKED_AFTER_CLAIMS ? LOCKED_MS : CONTENDED_MS;
     const lookAgainInMs = contended ? contendedMs : (until_resumed ?? null);
-    return { jobs, lookAgainInMs, dueInMs: this.#isDueJobLocked ? LOCKED_MS : until_due, isDue, hasHints: has_hints };
+    return {
+      jobs,
+      lookAgainInMs,
+      dueInMs: this.#isDueJobLocked ? LOCKED_MS : until_due,
+      isDue,
+      hasHints: has_hints,
+      isContended: contended,
+    };
   }
 
   async #send(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<ClaimRow[]> {

@@ -16,7 +16,10 @@ import { IS_COMPOSED } from '../delivery/settle.sql.js';
 import { CLEAN_UP_OWED, CLEAN_UP_SKIPPED, HAS_CLEAN_UP, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
-/** An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row, and neither do those that do not fit into the reply. */
+/**
+ * An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row, and neither
+ * do those that do not fit into the reply.
+ */
 export interface JobChange {
   /** Skips locked jobs, so it cannot deadlock. */
   readonly batch: Statement;
@@ -35,9 +38,13 @@ interface ChangeOptions {
 
 const IS_NOT_EMPTIED = sinceVersion2('job.emptied IS NULL', 'true');
 const IS_HELD = matches('job.id', 'held.id');
-/** Removing the job that another one waits for would let a worker start that other job before the next statement has removed it. */
+/**
+ * Removing the job that another one waits for would let a worker start that other job before the next statement has removed it. Parents
+ * come first, unless they may hold the slot that other jobs wait for.
+ */
 const WAITING_FIRST = sinceVersion2(
-  `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL THEN 2 WHEN job.waits_for = 'group' THEN 0 ELSE 1 END`,
+  `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL THEN 3 WHEN job.waits_for = 'group' THEN 1
+    WHEN job.waits_for = 'children' AND (job.grp IS NULL OR job.starts = 0) THEN 0 ELSE 2 END`,
   '0',
 );
 
