@@ -5,7 +5,10 @@ import type { StorageFixture, StorageFixtureFactory } from './storage-fixture.js
 
 /** Larger batches stay small, because their cases are about counts. */
 const MAX_PADDED_JOBS = 12;
-const SUBJECTS = /claim|groups|cancel|promote|redrive/;
+/** The kit lists all jobs after each case, and that page must fit into one string. */
+const MAX_PADDING = 100_000_000;
+/** The cases about waits and rates measure real time, which large payloads would use up. */
+const SUBJECTS = /^(claim$|a claim|groups|cancel|promote|redrive)/;
 
 /** Runs the kit's cases about order, limits and cancellation with payloads that are large enough to cut the storage's replies. */
 export function describePadded(kit: StorageFixtureFactory, bytes: number, subjects = SUBJECTS): void {
@@ -29,7 +32,8 @@ export function describePadded(kit: StorageFixtureFactory, bytes: number, subjec
   }
 
   function padded(adapter: StorageAdapter): StorageAdapter {
-    const pad = (job: NewJob): NewJob => ({ ...job, payload: job.payload + padding });
+    let room = MAX_PADDING;
+    const pad = (job: NewJob): NewJob => ((room -= bytes) < 0 ? job : { ...job, payload: job.payload + padding });
     const own: Partial<StorageAdapter> = {
       claim: (request) => claim(adapter, request),
       enqueue: (jobs, options) => adapter.enqueue(jobs.length > MAX_PADDED_JOBS ? jobs : jobs.map(pad), options),

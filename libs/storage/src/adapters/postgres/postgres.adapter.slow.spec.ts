@@ -11,6 +11,5 @@ describePostgres('PostgreSQL', () => {
   const kit = usePostgresKit();
   // The random walks are in walks.slow.spec.ts.
   describeStorageAdapter('PostgresStorageAdapter', { ...kit, seeds: 0, checksStates: true });
-  // The cases about rates measure real time, which such payloads would use up.
-  if (byTier({ short: false, full: true })) describePadded(kit, 6_000_000, /^(claim$|a claim|groups|cancel|promote|redrive)/);
+  if (byTier({ short: false, full: true })) describePadded(kit, 6_000_000);
 });

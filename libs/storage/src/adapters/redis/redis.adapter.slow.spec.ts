@@ -10,7 +10,7 @@ describeRedis('Redis', () => {
 
   // The random walks are in walks.slow.spec.ts.
   describeStorageAdapter('RedisStorageAdapter', { ...redisKit(redis), seeds: 0, checksStates: true });
-  describePadded(redisKit(redis), 300_000, byTier({ short: /^(claim|groups .*)$/, full: undefined }));
+  describePadded(redisKit(redis), 300_000, byTier({ short: /^(claim|groups .*)$/, full: /claim|groups|cancel|promote|redrive/ }));
 
   it('keeps the message of a requeue as the error of its job', async () => {
     const { adapter } = await redis.space.opened();
