@@ -31,7 +31,7 @@ describeQueues(new ServiceFixture(), (place, kind) => {
     /** The queue is paused, so that the jobs pile up. */
     async function fill(request: (i: number) => Partial<JobRequest>, options: CreateQueueOptions = {}): Promise<Queue> {
       started = [];
-      const handlers = { order: ({ id }: Job) => void started.push(id) };
+      const handlers = { order: ({ id }: Job) => started.push(id) };
       const log = { error: ignore, warn: ignore, debug: ignore };
       const queue = await createQueue({ ...(await place()), log, workers: 64, handlers, ...options });
       queues.push(queue);

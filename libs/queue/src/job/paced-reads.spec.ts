@@ -34,15 +34,15 @@ it.each([
   ['a large job and a small one', [LARGE, SMALL], 32],
   ['a large job and a failure', [LARGE, new Error('timeout')], 98],
 ])('after %s, the right number of 100 reads is running', async (_, replies, running) => {
-  void readMany();
+  void Promise.all(readMany());
   await answer(...replies);
   expect(open).toHaveLength(running);
 });
 
 it('forgets the large jobs of an earlier burst', async () => {
-  void readMany();
+  void Promise.all(readMany());
   await answerAll(LARGE);
-  void readMany();
+  void Promise.all(readMany());
   await answer(SMALL);
   expect(open).toHaveLength(99);
 });
