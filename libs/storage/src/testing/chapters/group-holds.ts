@@ -207,6 +207,19 @@ export const groupHolds: KitChapter = {
       },
     },
     {
+      title: 'does not hold a group for a worker whose job has been claimed again (R3)',
+      only: ['groupHolds'],
+      async run(bench) {
+        await addGroup(bench, ['a', 'b'], 1);
+        const late = await bench.take();
+        await bench.adapter.requeue(late, 'hung');
+        const current = await bench.take();
+        await rejects(bench.adapter.release(late, { inMs: HOUR_MS, holdGroup: true }), 'lease_lost');
+        await bench.adapter.ack(current);
+        await bench.assertStates({ b: 'ready' });
+      },
+    },
+    {
       title: 'holds the group of a job that is released with holdGroup, and puts the job at the front of its priority',
       only: ['groupHolds'],
       async run(bench) {

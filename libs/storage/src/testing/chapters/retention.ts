@@ -68,6 +68,19 @@ export const retention: KitChapter = {
       },
     },
     {
+      title: 'keeps a job whose delivery has ended without a new epoch, if the late worker asks for its removal (R3)',
+      only: ['retention'],
+      async run(bench) {
+        await bench.addAll(3, (i) => ({ id: `job-${i}` }));
+        const jobs = await bench.claim({ limit: 3 });
+        await bench.adapter.release(jobs[0]!);
+        await bench.fail(jobs[1]!, 60_000);
+        await bench.fail(jobs[2]!);
+        for (const late of jobs) await rejects(bench.adapter.ack(late, null, REMOVE), 'lease_lost');
+        await bench.assertStates({ 'job-0': 'ready', 'job-1': 'delayed', 'job-2': 'dead' });
+      },
+    },
+    {
       title: 'frees the id, and rejects a late worker on the job that reuses it (R3)',
       only: ['retention'],
       async run(bench) {
@@ -120,6 +133,16 @@ export const retention: KitChapter = {
         ]);
         await bench.adapter.ack(await bench.take('parents'));
         assert.deepEqual([await bench.adapter.get('parent'), await bench.saved('parent', { of: 'outcomes' })], [null, []]);
+      },
+    },
+    {
+      title: "stores a child's result and wakes its parent if the ack asks for the removal (R23)",
+      only: ['retention', 'children'],
+      async run(bench) {
+        await addFamily(bench, ['a']);
+        await bench.adapter.ack(await bench.take(), 'result', REMOVE);
+        assert.deepEqual(await bench.saved('parent', { of: 'outcomes' }), [{ name: 'a', state: 'done', text: 'result' }]);
+        await bench.assertStates({ parent: 'ready' });
       },
     },
     {

@@ -3,6 +3,7 @@ import pg from 'pg';
 import type { AckOptions, ClaimRequest, JobRecord } from '../../../contract/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
+import { CLEAN_UP_OWED } from '../schema/clean-up-marks.js';
 
 const NEWS = { channel: 'news', text: 'acked' };
 
@@ -86,12 +87,25 @@ describePostgres('an ack that is followed by a claim', () => {
   it.each([
     ['has a new epoch', 'epoch = epoch + 1', 'active'],
     ['is being cancelled', 'cancel_requested = true', 'cancelled'],
+    ['has timed out', `state = 'dead', lease_until = NULL, finished_at = created_at`, 'dead'],
   ])('loses its lease if the job %s', async (_, change, state) => {
     const job = await start();
     await server.do(`UPDATE orchd.job SET ${change} WHERE id = '${job.id}'`);
     const results = await Promise.allSettled(ackAndClaim(job));
     expect(results).toMatchObject([{ reason: { code: 'lease_lost' } }, { value: [{ state: 'active' }] }]);
     expect(await adapter.get(job.id)).toMatchObject({ state, result: null });
+  });
+
+  it.each([
+    ['is cleaning up', `starts = ${CLEAN_UP_OWED}`, 'cancelled'],
+    ['has become part of a group or a wait', `awaited_signal = 'go'`, 'done'],
+    ['is to be removed', 'remove_on_done = true', 'done'],
+  ])('needs its own statement if the job %s', async (_, change, state) => {
+    const job = await start();
+    await server.do(`UPDATE orchd.job SET ${change}, dedupe_key = id WHERE id = '${job.id}'`);
+    await Promise.all(ackAndClaim(job));
+    expect(await adapter.get(job.id)).toMatchObject({ state });
+    expect(await commits()).toBe(2);
   });
 
   it('wins against a later ack with another result', async () => {

@@ -225,6 +225,8 @@ describePostgres("jobs in the application's transaction", () => {
 
   it.each([
     ['was requeued', async (job: JobRecord) => adapter.requeue(job, 'hung')],
+    ['was released', async (job: JobRecord) => adapter.release(job)],
+    ['has timed out', async (job: JobRecord) => adapter.nack(job, { code: 'timeout', message: 'late' }, { dead: true })],
     [
       'was given to another worker',
       async (job: JobRecord) => {
@@ -241,6 +243,15 @@ describePostgres("jobs in the application's transaction", () => {
     await expect(adapter.ack(job, null, { transaction })).rejects.toMatchObject({ code: 'lease_lost' });
     await transaction.query('COMMIT');
     expect((await adapter.get(job.id))!.state).not.toBe('done');
+  });
+
+  it('do not complete another job with the same epoch', async () => {
+    const [job, other] = [await taken(), await taken()];
+    await server.do(`UPDATE orchd.job SET epoch = ${job.epoch} WHERE id = '${other.id}'`);
+    const transaction = await begun();
+    await adapter.ack(job, null, { transaction });
+    await transaction.query('COMMIT');
+    expect(await adapter.get(other.id)).toMatchObject({ state: 'active' });
   });
 
   it('wake the claims that wait for them at the commit', async () => {
