@@ -1,3 +1,4 @@
+import type { Call } from '../disk/memory-file-system.fixture.js';
 import { segmentName } from '../segments/file-names.js';
 import { acknowledgedBytes, batchOffsets, endOfBatches, endOfText, expectRefusal, withFlippedBit } from './damage.fixture.js';
 import type { LogDamagedError } from './damage.js';
@@ -111,12 +112,53 @@ describe('a torn tail', () => {
     expect(saved.map((name) => name.slice(0, 14))).toEqual(['wal-0000000003', 'wal-0000000004', 'wal-0000000005']);
   });
 
-  it('does not prevent opening on a full disk', async () => {
+  async function withTornTail(): Promise<LogMachine> {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     machine.damage(1, (bytes) => {
       bytes.fill(0x55, endOfBatches(bytes), endOfBatches(bytes) + 10);
     });
+    return machine;
+  }
+
+  const failing = (method: string, file: string, code: string) => ({
+    fault: (call: Call) => (call.method === method && call.path.includes(file) ? code : undefined),
+  });
+
+  it.each(['open', 'write', 'sync'])('is reported as not saved if the %s of its copy finds no space', async (method) => {
+    const machine = await withTornTail();
+    const { log, records, warnings } = await machine.open({}, failing(method, '.broken', 'ENOSPC'));
+    await log.close();
+    expect(records).toEqual(numbered(3));
+    expect(warnings).toMatchObject([{ message: expect.stringContaining('could not be saved') }]);
+    expect(machine.files.filter((name) => name.includes('.broken'))).toEqual([]);
+  });
+
+  it.each([
+    ['its copy meets a disk error', 'write', '.broken', 'EIO'],
+    ['cutting it off needs space that the disk lacks', 'truncate', segmentName(1), 'ENOSPC'],
+  ])('prevents opening if %s, and is repaired at the next start', async (_, method, file, code) => {
+    const machine = await withTornTail();
+    await expect(machine.open({}, failing(method, file, code))).rejects.toMatchObject({ code: expect.stringMatching(/^storage_/) });
+    const { records, warnings } = await machine.reopen();
+    expect(records).toEqual(numbered(3));
+    expect(warnings).toMatchObject([{ message: expect.stringContaining('cut off and saved') }]);
+  });
+
+  it('has a durable copy, even if the power fails before a new segment is started', async () => {
+    const machine = await withTornTail();
+    let isRepaired = false;
+    const fault = ({ method, path }: Call) => {
+      isRepaired ||= method === 'truncate';
+      return isRepaired && method === 'open' && !path.includes(segmentName(1)) ? 'EIO' : undefined;
+    };
+    await expect(machine.open({}, { fault })).rejects.toMatchObject({ code: 'storage_unavailable' });
+    machine.disk.cutPower();
+    expect(machine.files.filter((name) => name.endsWith('.broken'))).toHaveLength(1);
+  });
+
+  it('does not prevent opening on a full disk', async () => {
+    const machine = await withTornTail();
     machine.disk.capacityBytes = machine.disk.usedBytes;
     const { records, warnings, states } = await machine.reopen();
     expect(records).toEqual(numbered(3));
