@@ -1,7 +1,7 @@
 import { Module, type ModuleMetadata } from '@nestjs/common';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
-import { HandlerRegistry, QueueModule, WorkerPool, WorkerPoolModule } from '@orchd/queue';
+import { HandlerRegistry, QueueModule, QueueService, WorkerPool, WorkerPoolModule } from '@orchd/queue';
 import { StorageModule, type StorageHealth } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { HealthModule } from './health.module.js';
@@ -121,6 +121,13 @@ describe('HealthModule', () => {
     expect(status).toBe(503);
     expect(body.details.workers).toEqual({ status: 'down', message: 'draining' });
     expect((await get('/healthz')).status).toBe(200);
+  });
+
+  it('is not ready while a process without workers shuts down', async () => {
+    const { app, get } = await application([QueueModule.forRoot()]);
+    expect((await get('/readyz')).status).toBe(200);
+    app.get(QueueService).onModuleDestroy();
+    expect(await get('/readyz')).toMatchObject({ status: 503, body: { details: { workers: { message: 'draining' } } } });
   });
 
   it('is not ready when every worker is hung and the health check is off', async () => {
