@@ -85,6 +85,10 @@ describe('parseRedisUrl', () => {
     expect(() => parseRedisUrl('redis+sentinel://h')).toThrow(expect.objectContaining({ field: 'redisUrl' }));
   });
 
+  it.each(['p@ss/word', 'p/ss', '12/34', 'a@b/c?d'])('suggests percent-encoding for the password %s', (password) => {
+    for (const user of ['', 'me']) expect(() => parseRedisUrl(`redis://${user}:${password}@h:6379/2`)).toThrow('%2F');
+  });
+
   it('never shows the password', () => {
     for (const url of [
       'redis://:s3cret@h:x',

@@ -88,7 +88,8 @@ function address(text: string, defaultPort: number): Address {
 
 function database(path: readonly string[]): number | null {
   const [text = ''] = path;
-  if (path.length > 1 || !/^\d*$/.test(text)) throw invalidUrl('can only have a database number as its path');
+  if (path.length > 1 || !/^\d*$/.test(text))
+    throw invalidUrl('can only have a database number as its path. If the password contains / or @, percent-encode them as %2F and %40');
   return text === '' ? null : Number(text);
 }
 
