@@ -35,6 +35,7 @@ const MANUAL = pagesIn('docs').filter((page) => !/^docs\/(adr|api|bench)\//.test
 
 /** Declarations that the code in the table cells relies on. */
 const GIVEN = `
+declare const host: string, port: number, password: string | undefined, db: number | undefined, prefix: string;
 import { defineJob, DiscardJob, QueueModule, RateLimited, SnoozeJob, WorkerPoolModule } from 'orchd/queue';
 import { OnJobEvent, type Job, type WorkerPool, type WorkflowContext } from 'orchd/queue';
 import { StorageModule, type Transaction } from 'orchd/storage';

@@ -3,11 +3,13 @@ import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import * as nest from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import * as bullmq from 'bullmq';
+import { Redis } from 'ioredis';
 import * as crypto from 'node:crypto';
 import { once } from 'node:events';
 import * as orchd from 'orchd';
 import * as orchdNest from 'orchd/queue';
 import { StorageModule } from 'orchd/storage';
+import { createTestQueue } from 'orchd/testing';
 import { moveFromBullMQ } from '../../examples/switching/src/from-bullmq.js';
 import { useRedis } from '../../libs/storage/src/adapters/redis/adapter.fixture.js';
 import { describeRedis } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
@@ -436,6 +438,40 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
       const { nextAt } = await queue.schedules.put('yearly', { type: 'send', cron, timeZone: 'Asia/Tokyo', overlap: 'skip' });
       seen.push(new Date(nextAt!).toISOString().slice(5));
     },
+  });
+
+  it('connects with any password, and keeps the jobs of two prefixes apart', async () => {
+    const password = 'a/b@c%d#e';
+    const admin = new Redis(redis.server.url);
+    await admin.config('SET', 'requirepass', password);
+    async function open(prefix: string): Promise<orchd.Queue> {
+      const given = { ...connection().connection, password, db: 2, prefix };
+      const options = { ...(await row<object>('host, port', given)), ...(await row<object>('`prefix`', given)) };
+      const queue = await orchd.createQueue({ storage: 'redis', ...options });
+      opened.push(queue);
+      return queue;
+    }
+    try {
+      const [production, staging] = [await open('shop:production'), await open('{shop:staging}')];
+      const { id } = await production.enqueue({ type: 'send' });
+      expect([(await production.get(id))?.id, await staging.get(id)]).toEqual([id, null]);
+      expect(await admin.info('keyspace')).toContain('db2:');
+    } finally {
+      await admin.config('SET', 'requirepass', '');
+      await admin.quit();
+    }
+  });
+
+  it("prunes the records of a schedule's removed runs", async () => {
+    let declared!: { name: string };
+    const QueueModule = { forFeature: (options: typeof declared) => (declared = options) };
+    const { sendDigest } = await guide.block<PageModule>(0, { ...IMPORTS, 'orchd/queue': { ...orchdNest, QueueModule } });
+    const { name, ...mail } = declared;
+    const queue = await createTestQueue({ ...workerDefaults, queues: { [name]: mail }, handlers: [sendDigest.handler(ignore)] });
+    opened.push(queue);
+    await queue.schedules.put('digest', { type: sendDigest.type, everyMs: HOUR_MS });
+    await queue.advance(72 * HOUR_MS);
+    expect([24, 25]).toContain((await queue.counts(name)).done);
   });
 
   it('throttles to one job per minute, although finished jobs are removed and the data differs', async () => {
