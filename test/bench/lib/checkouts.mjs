@@ -14,10 +14,11 @@ export function loadPackage(name, checkout = ROOT) {
   return import(pathToFileURL(createRequire(join(checkout, 'package.json')).resolve(name)));
 }
 
-/** Identifies the code of a checkout, as in `commit f4bfb7b`. Without Git history, it returns the version. */
+/** Identifies the code of a checkout, as in `version 0.4.0 (f4bfb7b)`. Without Git history, it returns only the version. */
 export function revisionOf(checkout) {
   const git = (...args) => spawnSync('git', args, { cwd: checkout, encoding: 'utf8' }).stdout?.trim();
   const commit = git('rev-parse', 'HEAD')?.slice(0, 7);
-  if (!commit) return `version ${JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version}`;
-  return `commit ${commit}${git('status', '--porcelain', 'apps', 'libs', 'test/bench') ? ' with uncommitted changes' : ''}`;
+  const version = `version ${JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version}`;
+  if (!commit) return version;
+  return `${version} (${commit}${git('status', '--porcelain', 'apps', 'libs', 'test/bench') ? ', with uncommitted changes' : ''})`;
 }
