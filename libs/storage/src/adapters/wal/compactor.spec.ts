@@ -24,7 +24,7 @@ function setUp(extent: Partial<LogExtent>, live: number[]) {
       calls.push(`remove ${segment}`);
       Object.assign(now, { oldestSegment: segment + 1, bytes: now.currentOffset });
     },
-    prepareAhead() {},
+    prepareAhead: () => undefined,
   };
   const compactor = new Compactor({} as JobTable, log, {} as TextEvictor);
   const event = { kind: 'save', id: 'a', createdAt: 1, value: { name: 'step', state: null, text: '1' } };
@@ -69,7 +69,7 @@ it('runs again for a segment that was closed during a run', async () => {
   const { compactor, calls, durable, extent } = setUp({ bytes: 7300 }, [1000]);
   durable.mockImplementationOnce(async () => {
     Object.assign(extent, { currentSegment: 3 });
-    Object.defineProperty(extent, 'bytes', { get: () => 7300, set() {} });
+    Object.defineProperty(extent, 'bytes', { get: () => 7300, set: () => undefined });
     compactor.compact();
   });
   compactor.compact();
