@@ -108,7 +108,8 @@ export class CommandBatcher<Op, Reply> {
     // The next batch is sent before the callers receive these replies, so that the server is busy while they decode them.
     const answered = (isPostponed ? sent.then((replies) => this.#putBack(batch, replies)) : sent).finally(() => {
       if (blocks) this.#isBlocked = false;
-      if (isPostponed) this.#enter();
+      // Ops of this turn wait for their flush, so that they do not overtake earlier ops of another batcher.
+      if (isPostponed && !this.#scheduled) this.#enter();
       this.#limiter.leave();
     });
     this.#enter();

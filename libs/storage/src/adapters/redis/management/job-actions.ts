@@ -42,8 +42,11 @@ const MAX_RESTARTS = 2;
 export class JobActions {
   /** A reply is null if the action did not run, because other actions filled the reply. */
   readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | null>>;
-  /** The latest unanswered action of `revise` for each job. It may be waiting for its turn, and a cancellation must not overtake it. */
-  readonly #revisions = new Map<string, Promise<unknown>>();
+  /**
+   * The latest unanswered retry of each job. It may be waiting for its turn, and a cancellation that overtook it would be lost. A
+   * cancellation waits for no other action, because that would separate it from the cancellations of the job's relatives.
+   */
+  readonly #retries = new Map<string, Promise<unknown>>();
   readonly #onEnded: (id: string) => void;
 
   /** @param onEnded is called for a job that may have been cancelled or deleted */
@@ -98,25 +101,26 @@ export class JobActions {
 
   /** Resolves when every action has received its reply. */
   async idle(): Promise<void> {
-    await Promise.all(this.#revisions.values());
+    await Promise.all(this.#retries.values());
     await Promise.all(Object.values(this.#batchers).map((batcher) => batcher.idle()));
   }
 
   async #send(action: Action): Promise<ActionReply> {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
     const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
-    if (!retires) return (await (marks ? this.#batchers.markNoRetry.push(action) : this.#revise(action)))!;
-    if (this.#revisions.has(action.id)) await this.#revisions.get(action.id);
+    if (action.name === 'redrive') return (await this.#retry(action))!;
+    if (!retires) return (await this.#batchers[marks ? 'markNoRetry' : 'revise'].push(action))!;
+    if (this.#retries.has(action.id)) await this.#retries.get(action.id);
     const reply = await this.#batchers.retire.push(action);
     this.#onEnded(action.id);
     return reply!;
   }
 
-  #revise(action: Action): Promise<ActionReply | null> {
+  #retry(action: Action): Promise<ActionReply | null> {
     const reply = this.#batchers.revise.push(action);
-    const forget = (): boolean => this.#revisions.get(action.id) === answered && this.#revisions.delete(action.id);
+    const forget = (): boolean => this.#retries.get(action.id) === answered && this.#retries.delete(action.id);
     const answered: Promise<unknown> = reply.then(forget, forget);
-    this.#revisions.set(action.id, answered);
+    this.#retries.set(action.id, answered);
     return reply;
   }
 }

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { StorageAdapter } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { add, newJob, useRedis } from '../adapter.fixture.js';
@@ -91,6 +92,27 @@ describeRedis('concurrent calls on Redis', () => {
     expect([cancelled!.state, (await adapter.get(ids[3]!))!.state]).toEqual(['cancelled', 'cancelled']);
   });
 
+  it.each<[string, (id: string) => Promise<unknown>]>([
+    ['a signal', (id) => adapter.signal(id, 'note', '1')],
+    ['an update', (id) => adapter.updateJob(id, { priority: 2 })],
+  ])("free no group's slot for a job that is cancelled with its holder after %s", async (_, revise) => {
+    const job = newJob({ group: { key: 'acme', limit: 1 } });
+    const [holder, next] = (await adapter.enqueue([job, job])).map(({ id }) => id);
+    const calls = [revise(next!), adapter.cancel(next!)];
+    await adapter.cancel(holder!);
+    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 2 });
+    await Promise.all(calls);
+  });
+
+  it('retry a job after its cancellation, even if the reply to an update arrives in between', async () => {
+    for (const id of await fill(20)) {
+      const updated = adapter.updateJob(id, { priority: 2 });
+      await setImmediate();
+      await Promise.all([updated, adapter.cancel(id), adapter.redrive(id)]);
+    }
+    expect(await adapter.counts()).toMatchObject({ ready: 20, cancelled: 0 });
+  });
+
   it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
     const payload = JSON.stringify('x'.repeat(100_000));
     for (const queue of ['a', 'b']) await adapter.enqueue(Array.from({ length: 5 }, () => newJob({ queue, payload })));
@@ -103,7 +125,7 @@ describeRedis('concurrent calls on Redis', () => {
     await damage('bad');
     const cancels = Promise.allSettled([adapter.cancel(id), adapter.cancel('bad')]);
     // The count is sent before the failure can start an index repair.
-    await new Promise((resolve) => setImmediate(resolve));
+    await setImmediate();
     expect(await adapter.counts()).toMatchObject({ cancelled: 1 });
     expect((await cancels)[1]).toMatchObject({ reason: { code: 'outcome_unknown' } });
   });
