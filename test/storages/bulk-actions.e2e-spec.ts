@@ -92,6 +92,19 @@ describe('cancelling the delayed jobs of a blocked group', () => {
     });
   });
 
+  it('does not wait for a running job to stop before it cancels the blocking job with its children', async () => {
+    const { queue, block } = await openWithGroups({ storage: 'memory' });
+    const [blocker] = await block('acme', 0);
+    const { storage } = queue.internals;
+    await storage.enqueue([{ queue: 'other', type: 'slow', payload: '{}' }]);
+    const [running] = await storage.claim({ queue: 'other', limit: 1, owner: 'test', leaseMs: HOUR_MS });
+    const report = queue.bulk('cancel', {}, { all: true, children: true });
+    await eventually('the request to stop', async () => (await storage.get(running!.id))?.cancelRequested);
+    expect(await queue.get(blocker!)).toMatchObject({ state: 'cancelled' });
+    await storage.release(running!);
+    expect(await report).toMatchObject({ count: 2 });
+  });
+
   it('starts no job of a later page if the group is paused', async () => {
     const { queue, started, block } = await openWithGroups({ storage: 'memory' });
     await block('acme', 1100);

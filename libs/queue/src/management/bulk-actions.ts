@@ -51,7 +51,7 @@ export interface ActionRules {
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Whether a job must be changed after the rest of its page. `isRelative` is true if `first` has yielded the job. */
-  readonly goesLast?: (job: JobRecord, isRelative: boolean) => boolean;
+  readonly goesLast?: (job: JobRecord, isRelative: boolean, context: ActionContext) => boolean;
   /** Whether a job can leave the chosen states between the check in `apply` and its change. */
   readonly isRacy?: (context: ActionContext) => boolean;
   /** Resolves with false if the job was not changed. */
@@ -125,7 +125,9 @@ async function* parents(jobs: readonly JobRecord[], context: PageContext): Async
 }
 
 /** In a group with a limit of 1, a delayed job can hold the slot. Its loss would start the next job before the action has reached it. */
-function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean): boolean {
+function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean, { children, states }: ActionContext): boolean {
+  // With `children`, the rest of the page waits for its running jobs to stop, and this job could become due meanwhile.
+  if (children && states.includes('active')) return false;
   if (isParent && waitsFor === 'children') return false;
   return state === 'delayed' && group?.limit === 1 && waitsFor !== 'group';
 }

@@ -263,7 +263,7 @@ class BulkPage {
       const next: JobRecord[] = [];
       for (const job of rest.splice(0, this.#room)) {
         this.#visited.add(job.id);
-        (rules.goesLast?.(job, areRelatives) ? this.#postponed : next).push(job);
+        (rules.goesLast?.(job, areRelatives, this.#context) ? this.#postponed : next).push(job);
       }
       await this.#apply(next);
     }
