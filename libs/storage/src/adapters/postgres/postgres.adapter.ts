@@ -225,6 +225,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#watch.stop();
     await this.#poolerCheck;
     this.#pending.close();
+    this.#claims.close();
     this.#records.close();
     await this.#outage.close();
     const batching = [this.#enqueuer, this.#deliveries, this.#saved, this.#changes, this.#reads, this.#broadcaster];

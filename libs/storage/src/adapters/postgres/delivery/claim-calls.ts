@@ -67,6 +67,7 @@ export class ClaimCalls {
   readonly #lockedClaims = new Map<string, number>();
   /** Whether a due job has stayed locked. Promotions then skip locked jobs until nothing is due. */
   #isDueJobLocked = false;
+  #isClosed = false;
 
   constructor(
     private readonly connections: PostgresConnections,
@@ -87,11 +88,17 @@ export class ClaimCalls {
     let reply = await this.#claimOnce(request, mayDefer);
     if (request.holder === undefined || request.waitMs) return reply;
     for (const delayMs of CUT_CLAIM_DELAYS_MS) {
-      if (reply.jobs.length > 0 || !reply.isContended || request.signal?.aborted) break;
+      if (reply.jobs.length > 0 || !reply.isContended) break;
       await sleep(delayMs);
+      if (this.#isClosed || request.signal?.aborted) break;
       reply = await this.#claimOnce(request, mayDefer);
     }
     return reply;
+  }
+
+  /** Stops repeating claims that have found only locked jobs. */
+  close(): void {
+    this.#isClosed = true;
   }
 
   async #claimOnce(request: ClaimRequest, mayDefer: boolean): Promise<Attempt> {

@@ -69,6 +69,29 @@ describePostgres('a job that an open transaction has locked', () => {
     }
   });
 
+  it('leaves a remote claim without jobs if the adapter closes while that claim is repeated', async () => {
+    const wire = new ServerProxy(server.port);
+    const adapter = new PostgresStorageAdapter({ url: await wire.open() });
+    const editor = new pg.Client(server.url());
+    await Promise.all([adapter.open(), editor.connect()]);
+    try {
+      await editor.query('DELETE FROM orchd.job');
+      await adapter.claim({ ...CLAIM, waitMs: 0 });
+      await adapter.enqueue([JOB]);
+      await editor.query('BEGIN; SELECT FROM orchd.job FOR UPDATE');
+      const trips = () => wire.links.reduce((sum, { roundTrips }) => sum + roundTrips, 0);
+      const before = trips();
+      const claimed = Promise.allSettled([adapter.claim({ ...CLAIM, waitMs: 0, holder: ['remote', 60_000] })]);
+      await eventually(() => trips() > before + 1);
+      await adapter.close();
+      expect(await claimed).toEqual([{ status: 'fulfilled', value: [] }]);
+    } finally {
+      await editor.end();
+      await adapter.close();
+      await wire.close();
+    }
+  });
+
   it('is acked without an error if the lock outlasts the wait of other calls', async () => {
     const adapter = new PostgresStorageAdapter({ url: server.url() });
     const editor = new pg.Client(server.url());
