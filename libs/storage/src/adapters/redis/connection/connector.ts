@@ -135,7 +135,8 @@ export class Connector {
     if (signal.aborted) throw new OrchdError('storage_unavailable', 'the attempt to connect to Redis was aborted');
     const redis = createClient(this.#redisOptions(node), this.options.timeoutMs);
     let cause: unknown;
-    redis.on('error', (error: unknown) => (cause = error));
+    // After a wrong password, SELECT fails with NOAUTH, which would suggest that no password was sent.
+    redis.on('error', (error: unknown) => (cause = replyCode(cause) === 'WRONGPASS' ? cause : error));
     redis.on('sentinelError', () => this.#putLast(this.#nodes[0]!));
     const abort = (): void => redis.disconnect();
     signal.addEventListener('abort', abort, { once: true });

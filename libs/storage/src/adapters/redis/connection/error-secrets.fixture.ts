@@ -46,6 +46,16 @@ export function describeErrorSecrets(): void {
       ],
     ])('if the login is rejected by %s', (_, url, reason) => expectOnlyReason(connect(url()), reason));
 
+    it('if the password is wrong, and selecting the database therefore fails too', async () => {
+      const locked = await RedisServer.start();
+      try {
+        await locked.do('config', 'set', 'requirepass', 'other');
+        await expectOnlyReason(connect(`redis://:${SECRET}@${at(locked)}/6`), 'WRONGPASS');
+      } finally {
+        await locked.stop();
+      }
+    });
+
     it('if a tracer wraps sendCommand, as OpenTelemetry does', async () => {
       for (const each of [server, sentinel]) await each.do('acl', 'setuser', 'traced', 'on', `>${SECRET}`, '~*', '&*', '+@all');
       const script = 'return ARGV[1]';
