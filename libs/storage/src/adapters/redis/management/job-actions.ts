@@ -111,6 +111,8 @@ export class JobActions {
     if (action.name === 'redrive') return (await this.#retry(action))!;
     if (!retires) return (await this.#batchers[marks ? 'markNoRetry' : 'revise'].push(action))!;
     if (this.#retries.has(action.id)) await this.#retries.get(action.id);
+    // Otherwise, a cancellation could free a group's slot before an earlier update has reached the next job.
+    this.#batchers.revise.unblock();
     const reply = await this.#batchers.retire.push(action);
     this.#onEnded(action.id);
     return reply!;

@@ -113,6 +113,17 @@ describeRedis('concurrent calls on Redis', () => {
     expect(await adapter.counts()).toMatchObject({ ready: 20, cancelled: 0 });
   });
 
+  it('do not cancel a job before its earlier signal, even if the update of another job is unanswered', async () => {
+    const [other, ...ids] = await fill(21);
+    // This loads the script.
+    await adapter.updateJob(other!, { priority: 1 });
+    for (const id of ids) {
+      const updated = adapter.updateJob(other!, { priority: 2 });
+      await setImmediate();
+      expect((await Promise.all([updated, adapter.signal(id, 'note', '1'), adapter.cancel(id)]))[1]).toBe(true);
+    }
+  });
+
   it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
     const payload = JSON.stringify('x'.repeat(100_000));
     for (const queue of ['a', 'b']) await adapter.enqueue(Array.from({ length: 5 }, () => newJob({ queue, payload })));
