@@ -125,6 +125,8 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     expect(await page.innerText('#timeline')).toContain('the end');
     await page.click('#timeline [aria-current] >> text=Run now');
     await page.locator('text=A plain retry repeats no finished step. It replays the failure of "ship".').waitFor();
+    // The job and its timeline are separate reads, so the state can be one poll behind.
+    await page.locator('article button.main').waitFor();
     expect(await page.locator('article button.main').allInnerTexts()).toEqual(['Retry']);
     await page.addScriptTag({ path: AXE });
     expect(await accessibilityMistakes(page)).toEqual([]);
