@@ -71,8 +71,9 @@ describeWith([OWN_NETWORK], 'When packets are dropped', () => {
       itInOwnNetwork(`rolls back ${name} whose reply it cannot send`, async (network) => {
         const server = await startPostgres();
         const healthy = await open({ storage: 'postgres', postgresUrl: server.url() });
-        const payload = JSON.stringify('x'.repeat(8_000_000));
-        await healthy.enqueue(['expired', 'ready'].map((id) => ({ id, queue: 'default', type: 'job', payload })));
+        const sized = (id: string, bytes: number) => ({ id, queue: 'default', type: 'job', payload: JSON.stringify('x'.repeat(bytes)) });
+        // The reply of a reap is only large if a job dies and its payload is at most 1 MiB.
+        await healthy.enqueue([{ ...sized('expired', 1_000_000), maxRequeues: 0 }, sized('ready', 8_000_000)]);
         await healthy.claim({ ...CLAIM, leaseMs: 1 });
         const lost = await open({ storage: 'postgres', postgresUrl: far(server.url()) });
         // The trigger holds the statement, after its request has arrived, until the network is cut.
@@ -90,7 +91,7 @@ describeWith([OWN_NETWORK], 'When packets are dropped', () => {
         await eventually('the rollback', async () => !(await sessions(server, `wait_event = 'ClientWrite'`)));
         const job = await eventually('a claim', async () => (await healthy.claim({ ...CLAIM, rate: RATE }))[0]);
         expect([job.id, job.starts, job.requeues]).toEqual(['ready', 1, 0]);
-        await healthy.reap(10);
+        expect(await healthy.reap(10)).toBe(1);
         expect((await healthy.get('expired'))!.requeues).toBe(1);
         expect(await failure).toHaveProperty('code');
       });
