@@ -1,5 +1,6 @@
 // The environment of every test file.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { setFlagsFromString } from 'node:v8';
 import { runInContext } from 'node:vm';
 import Runtime from 'jest-runtime';
 import LeakCheckEnvironment from './leak-check-environment.mjs';
@@ -20,6 +21,10 @@ for (const name of ['run', 'enterWith']) {
     return original.apply(this, args);
   };
 }
+
+// V8 stops optimizing regular expressions in a process that has compiled much code, and `x+` then overflows the stack on a match of four
+// million characters. Without the flag, a test would meet that state or not, depending on the files that its worker has run before.
+setFlagsFromString('--no-regexp-optimization');
 
 // Jest rejects every `import()` between the end of one test and the start of the next, even if a concurrent test is still running.
 Runtime.prototype.leaveTestCode = () => {};

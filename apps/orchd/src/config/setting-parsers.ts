@@ -171,8 +171,8 @@ export function optional(parse: SettingParser<number>): SettingParser<number | n
   return (text) => (text === '' ? null : parse(text));
 }
 
-/** A secret must be valid in an `Authorization` header (RFC 6750), so it never contains a colon. */
-const TOKEN = /^(?:([^:]*):([^:]*):)?([A-Za-z0-9._~+/-]+=*)$/;
+/** A secret must be valid in an `Authorization` header (RFC 6750), so it never contains a colon. `+` can exhaust the stack on a long one. */
+const TOKEN = /^(?:([^:]*):([^:]*):)?([A-Za-z0-9._~+/-][A-Za-z0-9._~+/-]*=*)$/;
 const MIN_SECRET_LENGTH = 16;
 /** A longer token means that the variable names the wrong file. A lower limit would reject tokens that released versions accept. */
 const MAX_SECRET_MIB = 6;

@@ -49,8 +49,8 @@ export type ApiToken = string | NamedToken;
 
 const UNNAMED: Caller = { name: 'api-token', scopes: SCOPES };
 const NAME = /^[A-Za-z0-9_.@-]{1,64}$/;
-/** `{16,}` would exhaust the stack on a value of a few megabytes. */
-const SECRET = /^[!-~]{15}[!-~]+$/;
+/** `{16,}` or `+` can exhaust the stack on a value of a few megabytes. */
+const SECRET = /^[!-~]{16}[!-~]*$/;
 
 /** Returns the owner of the token that a request carries, or null. The comparison does not reveal how much of a token was right. */
 export function tokenOwner({ headers }: Pick<HttpRequest, 'headers'>, tokens: readonly ApiToken[]): Caller | null {

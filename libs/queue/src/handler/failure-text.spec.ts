@@ -37,3 +37,18 @@ it.each([
 ])('shortens %j to one file and line', (places, short) => {
   expect(shortLocation(places)).toBe(short);
 });
+
+it.each(['x', '\n', '\\'])("a schema's error keeps its reason if it quotes a value that repeats %j for many megabytes", (character) => {
+  const value = character.repeat(10_000_000);
+  const issue = { path: ['file'], input: { value }, message: `must be a string (was ${JSON.stringify([value])})` };
+  const error = Object.assign(new Error('invalid'), { name: 'SchemaError', issues: [issue] });
+  expect(failureText(error, 100)).toBe('SchemaError: file: must be a string (was [[value]])');
+});
+
+it.each(['x', 'ж'])('a Nest exception keeps its response if a token in it repeats %j for many megabytes', (character) => {
+  const error = Object.assign(new Error('Conflict'), {
+    getStatus: () => 409,
+    getResponse: () => ({ token: character.repeat(10_000_000), code: 7 }),
+  });
+  expect(failureText(error, 100)).toBe('Conflict\nResponse: {"token":"[value]","code":7}');
+});

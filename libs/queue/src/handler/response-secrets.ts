@@ -7,6 +7,8 @@ const SECRET_NAME =
 const PART_NAME = /^(access|refresh|key)$/;
 /** Matches one word, an authorization header, a list of cookies or a PEM key. Chinese has no spaces, so uncased letters indicate a sentence. */
 const SECRET_VALUE = /^((bearer|basic|token|bot) )?[^\s\p{Lo}]+$|^[^\s=]+=[^\s;]*;|^-----BEGIN /iu;
+/** How many characters decide whether a value is a credential. A few megabytes would exhaust the stack of the pattern. */
+const MAX_EXAMINED = 100_000;
 /** A code consists of words, whereas a generated credential has digits, is longer or keeps changing its case. */
 const CODE = /^(?=[\p{L}._:! -]{1,48}$)(?!.*([a-z][A-Z]+){3})/u;
 const NUMBERED_CODE = /^(E|ERR|[A-Z]{1,6}[-_])\d{1,5}$/;
@@ -26,7 +28,7 @@ const SYMBOL_OR_AMOUNT = /^([a-z]{0,3}\d?[A-Z]{2,6}(\.e)?|[a-z]{2,4}|\d{1,5})$/;
  * @param holder the name of the object that has the field
  */
 export function withoutSecret(holder: string, name: string, value: string): string {
-  if (!SECRET_NAME.test(PART_NAME.test(name) ? holder : name) || !SECRET_VALUE.test(value)) return value;
+  if (!SECRET_NAME.test(PART_NAME.test(name) ? holder : name) || !SECRET_VALUE.test(value.slice(0, MAX_EXAMINED))) return value;
   if (PROBLEM_HOLDER.test(holder) && (CODE.test(value) || NUMBERED_CODE.test(value))) return value;
   const isCode = CODE.test(value) && (PROBLEM_WORD.test(value) || LAST_PROBLEM_WORD.test(value.replaceAll(/(?<=[a-z])(?=[A-Z])/g, ' ')));
   return isCode || (/tokens?$/i.test(name) && SYMBOL_OR_AMOUNT.test(value)) ? value : HIDDEN;

@@ -10,7 +10,8 @@ export interface Issue {
   readonly data?: unknown;
 }
 
-const QUOTED_OR_NUMBER = /"(?:[^"\\]|\\.)*"|-?\d+(?:\.\d+)?/g;
+/** A string ends at a quote after an even number of backslashes. A repeated alternative would exhaust the stack on a few megabytes. */
+const QUOTED_OR_NUMBER = /"[^]*?(?<!\\)(?:\\\\)*"|-?\d+(?:\.\d+)?/g;
 /** A shorter string without quotes would also match the words of the message. */
 const MIN_BARE_LENGTH = 4;
 

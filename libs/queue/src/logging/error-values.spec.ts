@@ -102,3 +102,9 @@ it('masks the copy of a message that Yup keeps in `errors`', () => {
   const message = 'but the final value was: `"s3cret"`.';
   expect(failureText(Object.assign(new Error(message), { errors: [message] }), 2000)).toBe('but the final value was: [value]');
 });
+
+it('removes a value of many megabytes', () => {
+  const value = 'x'.repeat(10_000_000);
+  expect(withoutValues(`insert into t values ('${value}') - too long`)).toBe('insert into t values ([value]) - too long');
+  expect(withoutValues(`GET https://host/?token=${value} failed`)).toBe('GET https://host/?token=[value] failed');
+});

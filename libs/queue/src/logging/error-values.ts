@@ -1,4 +1,5 @@
 // Threads and processes load this file, so it must import nothing.
+// A value is matched with `xx*`, because `x+` can exhaust the stack on a few megabytes.
 
 export const HIDDEN = '[value]';
 
@@ -52,7 +53,7 @@ function afterParentheses(text: string): string {
 /** got and node-fetch quote the URL of the request. */
 function withoutCredentials(message: string): string {
   return message
-    .replaceAll(/([?&][\w-]{0,30}(?:key|token|secret|password|signature|sig|auth|credential|appid)=)[^&\s"']+/gi, `$1${HIDDEN}`)
+    .replaceAll(/([?&][\w-]{0,30}(?:key|token|secret|password|signature|sig|auth|credential|appid)=)[^&\s"'][^&\s"']*/gi, `$1${HIDDEN}`)
     .replaceAll(/(:\/\/[^\s/:@]{0,200}:)[^\s/@]{1,200}@/g, `$1${HIDDEN}@`);
 }
 
@@ -66,7 +67,7 @@ function withoutLiterals(message: string): string {
   if (start === -1) return message;
   let isInLiteral = false;
   // The reasons between joined statements can have apostrophes, as in "doesn't".
-  const statement = message.slice(start, end).replaceAll(/\\[^]|''|(?<=\w\w)'[st] |'|[^\\']+/g, (token) => {
+  const statement = message.slice(start, end).replaceAll(/\\[^]|''|(?<=\w\w)'[st] |'|[^\\'][^\\']*/g, (token) => {
     if (token !== "'") return isInLiteral ? '' : token;
     isInLiteral = !isInLiteral;
     return isInLiteral ? HIDDEN : '';

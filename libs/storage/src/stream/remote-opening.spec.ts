@@ -64,3 +64,8 @@ it('stops connecting when it is closed', async () => {
   // An attempt that is not aborted lasts 10 seconds.
   expect(performance.now() - startMs).toBeLessThan(8000);
 });
+
+it('names the setting if a token of many megabytes has whitespace', () => {
+  const token = `${'x'.repeat(10_000_000)} x`;
+  expect(() => new RemoteStorageAdapter({ url: 'http://127.0.0.1:1', token })).toThrow(/ORCHD_REMOTE_TOKEN.*without whitespace/);
+});

@@ -45,8 +45,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
     const { url, token, ca } = options;
     this.#options = options;
     this.#target = { url: streamUrl(url), token, ca };
-    if (token && !/^[!-~]+$/.test(token))
-      throw new InvalidArgumentError('ORCHD_REMOTE_TOKEN', 'must be printable ASCII without whitespace');
+    if (token && /[^!-~]/.test(token)) throw new InvalidArgumentError('ORCHD_REMOTE_TOKEN', 'must be printable ASCII without whitespace');
     if (ca && this.#target.url.protocol !== 'https:') {
       throw new InvalidArgumentError('ORCHD_REMOTE_URL', 'must start with https:// when certificates are configured');
     }
