@@ -241,15 +241,6 @@ describe('a postponed op', () => {
     expect(await replies).toEqual([1, 2, 3, 4]);
   });
 
-  it('stays ahead of later ops although the batcher is unblocked after a cut reply', async () => {
-    const { batcher, sent } = cutting(() => true);
-    const replies = [1, 2, 3, 4, 5].map((op) => batcher.push(op));
-    await replies[0];
-    batcher.unblock();
-    await batcher.idle();
-    expect(sent).toEqual([[1, 2], [2, 3], [3, 4], [4, 5], [5]]);
-  });
-
   it('does not block the line after its batch has failed', async () => {
     const send = (ops: readonly number[]) => (ops[0] === 1 ? Promise.reject(new Error('down')) : Promise.resolve(ops));
     const batcher = new CommandBatcher({ send, limit: 1, isOrdered: () => true, isPostponed: () => false });

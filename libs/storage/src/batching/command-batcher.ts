@@ -52,10 +52,8 @@ export class CommandBatcher<Op, Reply> {
   #wasAlone = false;
   /** True while this batcher waits for the limiter. */
   #entering = false;
-  /** The batch with an ordered op, for whose reply the next batch waits. */
-  #blocker: object | null = null;
-  /** True if the last reply has postponed an op. */
-  #wasCut = false;
+  /** True while a batch with an ordered op is in flight. */
+  #isBlocked = false;
   readonly #onIdle: (() => void)[] = [];
 
   constructor(private readonly options: BatcherOptions<Op, Reply>) {
@@ -83,16 +81,14 @@ export class CommandBatcher<Op, Reply> {
     return this.#inFlight === 0 && this.#first === this.#waiting.length;
   }
 
+  /** True if ops of this turn of the event loop are waiting for others to join them. */
+  get isCollecting(): boolean {
+    return this.#scheduled;
+  }
+
   idle(): Promise<void> {
     if (this.isIdle) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));
-  }
-
-  /** Lets the waiting ops follow an ordered batch without its reply, unless replies are being cut. */
-  unblock(): void {
-    if (this.#wasCut || this.#first === this.#waiting.length) return;
-    this.#blocker = null;
-    if (!this.#scheduled) this.#enter();
   }
 
   readonly #flush = (): void => {
@@ -101,7 +97,7 @@ export class CommandBatcher<Op, Reply> {
   };
 
   #enter(): void {
-    if (this.#entering || this.#blocker !== null || this.#first === this.#waiting.length) return;
+    if (this.#entering || this.#isBlocked || this.#first === this.#waiting.length) return;
     this.#entering = true;
     this.#limiter.enter(this.#send);
   }
@@ -112,11 +108,12 @@ export class CommandBatcher<Op, Reply> {
     const batch = this.#take();
     const ops = batch.map(({ op }) => op);
     const { isOrdered, isPostponed } = this.options;
-    if (isOrdered !== undefined && ops.some(isOrdered)) this.#blocker = batch;
+    const blocks = isOrdered !== undefined && ops.some(isOrdered);
+    this.#isBlocked = blocks;
     const sent = this.options.send(ops);
     // The next batch is sent before the callers receive these replies, so that the server is busy while they decode them.
     const answered = (isPostponed ? sent.then((replies) => this.#putBack(batch, replies)) : sent).finally(() => {
-      if (this.#blocker === batch) this.#blocker = null;
+      if (blocks) this.#isBlocked = false;
       // Ops of this turn wait for their flush, so that they do not overtake earlier ops of another batcher.
       if (isPostponed && !this.#scheduled) this.#enter();
       this.#limiter.leave();
@@ -139,7 +136,6 @@ export class CommandBatcher<Op, Reply> {
   #putBack(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
     const postponed = batch.filter((_, i) => !(replies[i] instanceof Error) && this.options.isPostponed!(replies[i] as Reply));
     this.#waiting.splice(this.#first, 0, ...postponed);
-    this.#wasCut = postponed.length > 0;
     return replies;
   }
 

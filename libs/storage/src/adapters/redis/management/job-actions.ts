@@ -15,6 +15,7 @@ import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
 import { NO_RETRY_SIGNAL } from '../../../contract/signals.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
+import { ActionOrder } from './action-order.js';
 import { markNoRetry, retire, revise } from './operate.lua.js';
 import { prune } from './prune.lua.js';
 
@@ -41,12 +42,8 @@ const MAX_RESTARTS = 2;
  */
 export class JobActions {
   /** A reply is null if the action did not run, because other actions filled the reply. */
-  readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | null>>;
-  /**
-   * The latest unanswered retry of each job. It may be waiting for its turn, and a cancellation that overtook it would be lost. A
-   * cancellation waits for no other action, because that would separate it from the cancellations of the job's relatives.
-   */
-  readonly #retries = new Map<string, Promise<unknown>>();
+  readonly #order: ActionOrder<Action, ActionReply | null>;
+  readonly #marks: CommandBatcher<Action, ActionReply | null>;
   readonly #onEnded: (id: string) => void;
 
   /** @param onEnded is called for a job that may have been cancelled or deleted */
@@ -57,14 +54,14 @@ export class JobActions {
         limit: MAX_WEIGHT,
         weigh: ({ args }) => weightOf(args.at(-1)),
         isPostponed: (reply) => reply === null,
-        // These decide the order of jobs in a group. Updates share their batcher, so that no job starts with its old payload.
-        isOrdered: ({ name }) => name === 'redrive' || name === 'promote' || name === 'update',
+        isOrdered,
         async send(actions) {
           const flat = actions.flatMap(({ name, id, args }) => [name, id, String(args.length), ...args]);
           return (await runner.run(script, flat)) as ActionReply[];
         },
       });
-    this.#batchers = { retire: batcher(retire), revise: batcher(revise), markNoRetry: batcher(markNoRetry) };
+    this.#order = new ActionOrder(batcher(revise), batcher(retire), isOrdered);
+    this.#marks = batcher(markNoRetry);
     this.#onEnded = onEnded;
   }
 
@@ -101,30 +98,21 @@ export class JobActions {
 
   /** Resolves when every action has received its reply. */
   async idle(): Promise<void> {
-    await Promise.all(this.#retries.values());
-    await Promise.all(Object.values(this.#batchers).map((batcher) => batcher.idle()));
+    await Promise.all([this.#order.idle(), this.#marks.idle()]);
   }
 
   async #send(action: Action): Promise<ActionReply> {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
     const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
-    if (action.name === 'redrive') return (await this.#retry(action))!;
-    if (!retires) return (await this.#batchers[marks ? 'markNoRetry' : 'revise'].push(action))!;
-    if (this.#retries.has(action.id)) await this.#retries.get(action.id);
-    // Otherwise, a cancellation could free a group's slot before an earlier update has reached the next job.
-    this.#batchers.revise.unblock();
-    const reply = await this.#batchers.retire.push(action);
-    this.#onEnded(action.id);
+    const reply = await (marks ? this.#marks.push(action) : this.#order.push(action, retires));
+    if (retires) this.#onEnded(action.id);
     return reply!;
   }
+}
 
-  #retry(action: Action): Promise<ActionReply | null> {
-    const reply = this.#batchers.revise.push(action);
-    const forget = (): boolean => this.#retries.get(action.id) === answered && this.#retries.delete(action.id);
-    const answered: Promise<unknown> = reply.then(forget, forget);
-    this.#retries.set(action.id, answered);
-    return reply;
-  }
+/** These actions decide the order of jobs in a group. Updates share their batcher, so that no job starts with its old payload. */
+function isOrdered({ name }: Action): boolean {
+  return name === 'redrive' || name === 'promote' || name === 'update';
 }
 
 /** Deletes up to `LIMITS.prune` jobs in short steps. */

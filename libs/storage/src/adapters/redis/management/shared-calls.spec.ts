@@ -124,6 +124,59 @@ describeRedis('concurrent calls on Redis', () => {
     }
   });
 
+  it('keep the later of two updates of a large job, although another job is cancelled in between', async () => {
+    const [ids, [other]] = [await fill(100, JSON.stringify('x'.repeat(10_000))), await fill(1)];
+    await adapter.updateJob(other!, { priority: 1 });
+    const calls = ids.map((id) => adapter.updateJob(id, { priority: 1 }));
+    await setImmediate();
+    await Promise.all([...calls, adapter.updateJob(ids[99]!, { priority: 2 }), adapter.cancel(other!)]);
+    expect(await adapter.get(ids[99]!)).toMatchObject({ priority: 2 });
+  });
+
+  it('keep the order of large retries, although another job is cancelled in between', async () => {
+    const [ids, [other]] = [await fill(200, JSON.stringify('x'.repeat(10_000))), await fill(1)];
+    await adapter.updateJob(other!, { priority: 1 });
+    for (const id of ids) await adapter.cancel(id);
+    const retries = ids.map((id) => adapter.redrive(id));
+    await setImmediate();
+    await Promise.all([...retries, adapter.cancel(other!)]);
+    const claimed: string[] = [];
+    while (claimed.length < ids.length) {
+      const jobs = await adapter.claim({ queue: 'default', limit: 200, owner: 'test', leaseMs: 60_000 });
+      claimed.push(...jobs.map(({ id }) => id));
+    }
+    expect(claimed).toEqual(ids);
+  });
+
+  it.each(['after', 'between'])('do not cancel a job before its signal, if the cancellations come %s 500 updates', async (position) => {
+    const [others, ids] = [await fill(500), await fill(500)];
+    await adapter.updateJob(others[0]!, { priority: 1 });
+    const calls: Promise<unknown>[] = [];
+    for (const [i, id] of ids.entries()) {
+      calls.push(adapter.updateJob(others[i]!, { priority: 2 }), adapter.signal(id, 'note', '1'));
+      if (position === 'between') calls.push(adapter.cancel(id));
+    }
+    if (position === 'after') calls.push(...ids.toReversed().map((id) => adapter.cancel(id)));
+    expect((await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected')).toHaveLength(0);
+  });
+
+  it('cancel and retry a job in the order of the calls, although they wait for an update and the storage closes', async () => {
+    const [other, id] = (await fill(2)) as [string, string];
+    await adapter.updateJob(other, { priority: 1 });
+    const calls = [adapter.updateJob(other, { priority: 2 }), adapter.cancel(id), adapter.redrive(id), adapter.cancel(id)];
+    const [jobs] = await Promise.all([Promise.all(calls), adapter.close()]);
+    expect(jobs.map(({ state }) => state)).toEqual(['ready', 'cancelled', 'ready', 'cancelled']);
+  });
+
+  it("free no group's slot if an update separates the cancellations of its holder and of the next job", async () => {
+    const job = newJob({ group: { key: 'acme', limit: 1 } });
+    const [holder, next] = (await adapter.enqueue([job, job])).map(({ id }) => id);
+    const calls = [adapter.cancel(holder!), adapter.updateJob(next!, { priority: 2 }), adapter.cancel(next!)];
+    await calls[0];
+    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 2 });
+    await Promise.all(calls);
+  });
+
   it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
     const payload = JSON.stringify('x'.repeat(100_000));
     for (const queue of ['a', 'b']) await adapter.enqueue(Array.from({ length: 5 }, () => newJob({ queue, payload })));
