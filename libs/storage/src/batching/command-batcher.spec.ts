@@ -222,28 +222,48 @@ describe('CommandBatcher', () => {
 });
 
 describe('a postponed op', () => {
-  /** Each reply has room for one op. */
-  function cutting(isOrdered?: () => boolean): { batcher: CommandBatcher<number, number | undefined>; sent: (readonly number[])[] } {
+  const isPostponed = (reply?: number) => !reply;
+
+  it('stays ahead of later ops with one batch at a time', async () => {
     const sent: (readonly number[])[] = [];
     const send = (ops: readonly number[]) => turn().then(() => [sent.push(ops) && ops[0]]);
-    const limiter = new ConcurrencyLimiter(() => (isOrdered ? 2 : 1));
-    return { sent, batcher: new CommandBatcher({ send, limiter, limit: 2, halveFrom: 2, isOrdered, isPostponed: (reply) => !reply }) };
-  }
-
-  it.each([
-    ['one batch at a time', undefined],
-    ['two at a time, if it is ordered', () => true],
-  ])('stays ahead of later ops with %s', async (_, isOrdered) => {
-    const { batcher, sent } = cutting(isOrdered);
+    const batcher = new CommandBatcher({ send, limit: 2, isPostponed });
     const replies = Promise.all([1, 2, 3, 4].map((op) => batcher.push(op)));
     await batcher.idle();
     expect(sent).toEqual([[1, 2], [2, 3], [3, 4], [4]]);
     expect(await replies).toEqual([1, 2, 3, 4]);
   });
 
-  it('does not block the line after its batch has failed', async () => {
-    const send = (ops: readonly number[]) => (ops[0] === 1 ? Promise.reject(new Error('down')) : Promise.resolve(ops));
-    const batcher = new CommandBatcher({ send, limit: 1, isOrdered: () => true, isPostponed: () => false });
-    expect(await Promise.allSettled([batcher.push(1), batcher.push(2)])).toMatchObject([{ status: 'rejected' }, { value: 2 }]);
+  /** Two batches are in flight. The reply to the first has room for one op, and `second` answers the one that follows it. */
+  async function sendInOrder(second: () => undefined[]) {
+    const ran: number[] = [];
+    const send = async (ops: readonly number[], follows: boolean) => {
+      await turn();
+      if (!follows) return [ran.push(ops[0]!) && ops[0]];
+      await turn();
+      return second();
+    };
+    const limiter = new ConcurrencyLimiter(
+      () => 2,
+      () => false,
+    );
+    const batcher = new CommandBatcher({ send, limiter, limit: 2, isOrdered: true, isPostponed });
+    const outcomes = Promise.allSettled([1, 2, 3, 4, 5, 6].map((op) => batcher.push(op)));
+    await batcher.idle();
+    return { ran, statuses: (await outcomes).map(({ status }) => status) };
+  }
+
+  it('stays ahead of the batch that followed it, if it is ordered', async () => {
+    expect(await sendInOrder(() => [])).toEqual({ ran: [1, 2, 3, 4, 5, 6], statuses: Array(6).fill('fulfilled') });
+  });
+
+  it('is sent again if the batch that followed it fails', async () => {
+    let failures = 0;
+    const { ran, statuses } = await sendInOrder(() => {
+      if (failures++ === 0) throw new Error('down');
+      return [];
+    });
+    expect(ran).toEqual([1, 2, 5, 6]);
+    expect(statuses.slice(2, 4)).toEqual(['rejected', 'rejected']);
   });
 });

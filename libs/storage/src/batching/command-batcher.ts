@@ -2,8 +2,12 @@ import { OrchdError } from '../contract/index.js';
 import { realClock, setImmediate } from '../contract/real-time.js';
 
 export interface BatcherOptions<Op, Reply> {
-  /** Sends the ops as one command, and resolves with their replies in order. A reply that is an `Error` fails only its own op. */
-  readonly send: (ops: readonly Op[]) => Promise<readonly (Reply | Error)[]>;
+  /**
+   * Sends the ops as one command, and resolves with their replies in order. A reply that is an `Error` fails only its own op.
+   *
+   * @param follows true if an earlier batch is still unanswered
+   */
+  readonly send: (ops: readonly Op[], follows: boolean) => Promise<readonly (Reply | Error)[]>;
   /** The maximum weight of a batch. A heavier op is sent alone. */
   readonly limit: number;
   /** Returns how much an op counts towards `limit`. Default: 1. */
@@ -12,8 +16,8 @@ export interface BatcherOptions<Op, Reply> {
   readonly keyOf?: (op: Op) => string;
   /** Recognizes the reply of an op that did not run, because earlier ops filled the reply. It returns to the front of the line. */
   readonly isPostponed?: (reply: Reply) => boolean;
-  /** The next batch waits for the reply to one with such an op, so that it cannot overtake postponed ops. It requires `isPostponed`. */
-  readonly isOrdered?: (op: Op) => boolean;
+  /** Once an op is postponed, nothing is sent until all batches are answered. The server must postpone those that follow the op. */
+  readonly isOrdered?: boolean;
   /** Returns how many of the waiting ops, at least one, form the first of two concurrent batches. Default: half of them. */
   readonly firstHalf?: (ops: readonly Op[]) => number;
   /**
@@ -52,8 +56,9 @@ export class CommandBatcher<Op, Reply> {
   #wasAlone = false;
   /** True while this batcher waits for the limiter. */
   #entering = false;
-  /** True while a batch with an ordered op is in flight. */
-  #isBlocked = false;
+  #unanswered = 0;
+  /** The postponed ops that have not returned to the line yet, in the order in which they were sent. */
+  readonly #postponed: Waiting<Op, Reply>[] = [];
   readonly #onIdle: (() => void)[] = [];
 
   constructor(private readonly options: BatcherOptions<Op, Reply>) {
@@ -81,11 +86,6 @@ export class CommandBatcher<Op, Reply> {
     return this.#inFlight === 0 && this.#first === this.#waiting.length;
   }
 
-  /** True if ops of this turn of the event loop are waiting for others to join them. */
-  get isCollecting(): boolean {
-    return this.#scheduled;
-  }
-
   idle(): Promise<void> {
     if (this.isIdle) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));
@@ -97,23 +97,25 @@ export class CommandBatcher<Op, Reply> {
   };
 
   #enter(): void {
-    if (this.#entering || this.#isBlocked || this.#first === this.#waiting.length) return;
+    if (this.#entering || this.#postponed.length > 0 || this.#first === this.#waiting.length) return;
     this.#entering = true;
     this.#limiter.enter(this.#send);
   }
 
   readonly #send = async (): Promise<void> => {
     this.#entering = false;
+    // An op was postponed while this batch waited for the limiter.
+    if (this.#postponed.length > 0) return this.#limiter.leave();
     this.#inFlight++;
     const batch = this.#take();
+    const { isOrdered = false, isPostponed } = this.options;
     const ops = batch.map(({ op }) => op);
-    const { isOrdered, isPostponed } = this.options;
-    const blocks = isOrdered !== undefined && ops.some(isOrdered);
-    this.#isBlocked = blocks;
-    const sent = this.options.send(ops);
+    const sent = this.options.send(ops, this.#unanswered++ > 0);
     // The next batch is sent before the callers receive these replies, so that the server is busy while they decode them.
-    const answered = (isPostponed ? sent.then((replies) => this.#putBack(batch, replies)) : sent).finally(() => {
-      if (blocks) this.#isBlocked = false;
+    const answered = (isPostponed ? sent.then((replies) => this.#setAside(batch, replies)) : sent).finally(() => {
+      this.#unanswered--;
+      if (this.#postponed.length > 0 && (!isOrdered || this.#unanswered === 0))
+        this.#waiting.splice(this.#first, 0, ...this.#postponed.splice(0));
       // Ops of this turn wait for their flush, so that they do not overtake earlier ops of another batcher.
       if (isPostponed && !this.#scheduled) this.#enter();
       this.#limiter.leave();
@@ -133,9 +135,9 @@ export class CommandBatcher<Op, Reply> {
     if (this.isIdle) for (const resolve of this.#onIdle.splice(0)) resolve();
   };
 
-  #putBack(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
+  #setAside(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
     const postponed = batch.filter((_, i) => !(replies[i] instanceof Error) && this.options.isPostponed!(replies[i] as Reply));
-    this.#waiting.splice(this.#first, 0, ...postponed);
+    this.#postponed.push(...postponed);
     return replies;
   }
 
@@ -169,8 +171,7 @@ export class CommandBatcher<Op, Reply> {
   }
 
   #isWorthHalving(): boolean {
-    const { halveFrom = 8, isOrdered } = this.options;
-    if (isOrdered?.(this.#waiting[this.#first]!.op)) return false;
+    const { halveFrom = 8 } = this.options;
     let weight = 0;
     for (let at = this.#first; at < this.#waiting.length; at++) {
       weight += this.#weigh(this.#waiting[at]!.op);

@@ -176,7 +176,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
         return exchangeAll(runner, processId, calls, repair);
       },
     });
-    this.#actions = new JobActions(runner, limiter, (id) => this.emit({ type: 'ended', id }));
+    this.#actions = new JobActions(runner, limiter, processId, (id) => this.emit({ type: 'ended', id }));
     this.#notifier = new JobNotifier({
       ...parts,
       blocking,

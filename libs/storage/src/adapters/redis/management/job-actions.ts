@@ -15,7 +15,6 @@ import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
 import { NO_RETRY_SIGNAL } from '../../../contract/signals.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
-import { ActionOrder } from './action-order.js';
 import { markNoRetry, retire, revise } from './operate.lua.js';
 import { prune } from './prune.lua.js';
 
@@ -42,26 +41,27 @@ const MAX_RESTARTS = 2;
  */
 export class JobActions {
   /** A reply is null if the action did not run, because other actions filled the reply. */
-  readonly #order: ActionOrder<Action, ActionReply | null>;
-  readonly #marks: CommandBatcher<Action, ActionReply | null>;
+  readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | null>>;
+  /** The latest unanswered retry of each job, and whether it succeeds. A postponed retry undoes a cancellation that has overtaken it. */
+  readonly #retries = new Map<string, Promise<boolean>>();
   readonly #onEnded: (id: string) => void;
 
   /** @param onEnded is called for a job that may have been cancelled or deleted */
-  constructor(runner: ScriptRunner, limiter: ConcurrencyLimiter, onEnded: (id: string) => void) {
+  constructor(runner: ScriptRunner, limiter: ConcurrencyLimiter, processId: string, onEnded: (id: string) => void) {
     const batcher = (script: Script): CommandBatcher<Action, ActionReply | null> =>
       new CommandBatcher<Action, ActionReply | null>({
         limiter,
         limit: MAX_WEIGHT,
         weigh: ({ args }) => weightOf(args.at(-1)),
         isPostponed: (reply) => reply === null,
-        isOrdered,
-        async send(actions) {
+        isOrdered: true,
+        async send(actions, follows) {
           const flat = actions.flatMap(({ name, id, args }) => [name, id, String(args.length), ...args]);
-          return (await runner.run(script, flat)) as ActionReply[];
+          return (await runner.run(script, [`${processId}:${script.name}`, follows ? 'follows' : '', ...flat])) as ActionReply[];
         },
       });
-    this.#order = new ActionOrder(batcher(revise), batcher(retire), isOrdered);
-    this.#marks = batcher(markNoRetry);
+    // Retries share the batcher of updates, so that no job starts with its old payload.
+    this.#batchers = { retire: batcher(retire), revise: batcher(revise), markNoRetry: batcher(markNoRetry) };
     this.#onEnded = onEnded;
   }
 
@@ -98,21 +98,37 @@ export class JobActions {
 
   /** Resolves when every action has received its reply. */
   async idle(): Promise<void> {
-    await Promise.all([this.#order.idle(), this.#marks.idle()]);
+    await Promise.all(this.#retries.values());
+    await Promise.all(Object.values(this.#batchers).map((batcher) => batcher.idle()));
   }
 
   async #send(action: Action): Promise<ActionReply> {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
     const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
-    const reply = await (marks ? this.#marks.push(action) : this.#order.push(action, retires));
-    if (retires) this.#onEnded(action.id);
+    if (action.name === 'redrive') return (await this.#retry(action))!;
+    if (!retires) return (await this.#batchers[marks ? 'markNoRetry' : 'revise'].push(action))!;
+    const retry = action.name === 'cancel' ? this.#retries.get(action.id) : undefined;
+    let reply = await this.#batchers.retire.push(action);
+    // Waiting for the retry in advance would let later calls overtake the cancellation, even on small jobs.
+    const isUndone = retry !== undefined && this.#retries.get(action.id) === retry && (await retry);
+    if (isUndone) reply = await this.#batchers.retire.push(action);
+    this.#onEnded(action.id);
     return reply!;
   }
-}
 
-/** These actions decide the order of jobs in a group. Updates share their batcher, so that no job starts with its old payload. */
-function isOrdered({ name }: Action): boolean {
-  return name === 'redrive' || name === 'promote' || name === 'update';
+  #retry(action: Action): Promise<ActionReply | null> {
+    const reply = this.#batchers.revise.push(action);
+    const forget = (isRetried: boolean): boolean => {
+      if (this.#retries.get(action.id) === answered) this.#retries.delete(action.id);
+      return isRetried;
+    };
+    const answered: Promise<boolean> = reply.then(
+      (job) => forget(typeof job === 'object'),
+      () => forget(false),
+    );
+    this.#retries.set(action.id, answered);
+    return reply;
+  }
 }
 
 /** Deletes up to `LIMITS.prune` jobs in short steps. */

@@ -11,10 +11,16 @@ import { LEAVE_FINISHED } from './prune.lua.js';
 
 const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED, SIGNALS, REJECT_MIGRATED];
 
+/** The next batch deletes the mark of a cut reply, so the mark expires only if its process has died. */
+const CUT_TTL_MS = 60_000;
+
 /**
  * Builds a script from the functions of the table `actions`. Consecutive actions on different jobs without a group or parent share their
  * index writes. Any other action is written completely on its own, because it can read or change what its neighbors write. The actions on
  * jobs that meet the condition `goesLast` run after the others.
+ *
+ * A script that cuts its reply leaves a mark. A batch that was sent before that reply arrived then runs no action, because it would
+ * overtake the postponed ones.
  */
 function forEachAction(actions: string, goesLast = 'false'): string {
   return `
@@ -78,11 +84,18 @@ local function mark_retry(job)
   end
 end
 ${actions}
-local replies, last = {}, {}
+local replies, last, is_cut = {}, {}, false
+local cut_key = NS .. 'cut:' .. next_arg()
+if next_arg() ~= 'follows' then
+  redis.call('UNLINK', cut_key)
+elseif redis.call('EXISTS', cut_key) == 1 then
+  reply_bytes_left = 0
+end
 
 local function run(at, name, id, args, is_last)
   replies[at] = false
-  if reply_bytes_left <= 0 then return end
+  is_cut = reply_bytes_left <= 0
+  if is_cut then return end
   if sharing[id] then flush() end
   local job = read_job(id)
   if job and not is_last and ${goesLast} then return table.insert(last, { at, name, id, args }) end
@@ -99,6 +112,7 @@ end)
 -- A damaged job must not leave the jobs before it out of their indexes.
 if next(sharing) then flush() end
 if not is_complete then error(failure, 0) end
+if is_cut then redis.call('SET', cut_key, '1', 'PX', ${CUT_TTL_MS}) end
 return replies
 `;
 }
@@ -109,11 +123,13 @@ const HOLDS_SLOT = `job.limit and not is_finished(job.is) and job.waits ~= 'grou
 /**
  * Cancels and deletes jobs. For an active job, `cancel` records the request and notifies all processes, one of which runs the job.
  *
- * - Arguments: for each action, its name, the job id and a list of arguments. Those of `delete` are the states in which it applies.
- *   Those of `cancel` are `force` and `dead`, each of which is empty if it is not set, and optionally the states in which it applies.
+ * - Arguments: the name of the sender, `follows` if its previous batch is unanswered, and for each action its name, the job id and a list
+ *   of arguments. Those of `delete` are the states in which it applies. Those of `cancel` are `force` and `dead`, each of which is empty if
+ *   it is not set, and optionally the states in which it applies.
  * - Reads: the jobs.
  * - Writes: the jobs' keys, all indexes, `ctl`, the epoch floor in `fmt`, and the jobs' groups and parents.
- * - Reply: an `ActionReply` for each action. If the jobs are large, it is null for those that did not run. At least one runs.
+ * - Reply: an `ActionReply` for each action. If the jobs are large, it is null for those that did not run. At least one runs,
+ *   unless the batch follows a cut one.
  */
 export const retire = script(
   'retire',

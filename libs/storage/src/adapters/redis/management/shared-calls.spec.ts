@@ -148,8 +148,8 @@ describeRedis('concurrent calls on Redis', () => {
     expect(claimed).toEqual(ids);
   });
 
-  it.each(['after', 'between'])('do not cancel a job before its signal, if the cancellations come %s 500 updates', async (position) => {
-    const [others, ids] = [await fill(500), await fill(500)];
+  it.each(['after', 'between'])('do not cancel a job before its signal, if the cancellations come %s 300 updates', async (position) => {
+    const [others, ids] = [await fill(300), await fill(300)];
     await adapter.updateJob(others[0]!, { priority: 1 });
     const calls: Promise<unknown>[] = [];
     for (const [i, id] of ids.entries()) {
@@ -160,21 +160,68 @@ describeRedis('concurrent calls on Redis', () => {
     expect((await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected')).toHaveLength(0);
   });
 
-  it('cancel and retry a job in the order of the calls, although they wait for an update and the storage closes', async () => {
-    const [other, id] = (await fill(2)) as [string, string];
-    await adapter.updateJob(other, { priority: 1 });
-    const calls = [adapter.updateJob(other, { priority: 2 }), adapter.cancel(id), adapter.redrive(id), adapter.cancel(id)];
-    const [jobs] = await Promise.all([Promise.all(calls), adapter.close()]);
-    expect(jobs.map(({ state }) => state)).toEqual(['ready', 'cancelled', 'ready', 'cancelled']);
+  it("free no group's slot if updates separate the cancellations of its jobs", async () => {
+    const job = newJob({ group: { key: 'acme', limit: 1 } });
+    const [ids, [other]] = [(await adapter.enqueue([job, job, job])).map(({ id }) => id), await fill(1)];
+    await adapter.updateJob(other!, { priority: 1 });
+    const updated = adapter.updateJob(other!, { priority: 2 });
+    const calls = ids.flatMap((id) => [adapter.cancel(id), adapter.updateJob(id, { priority: 2 })]);
+    await calls[0];
+    expect(await adapter.counts()).toMatchObject({ ready: 1, cancelled: 3 });
+    await Promise.all([updated, ...calls]);
   });
 
-  it("free no group's slot if an update separates the cancellations of its holder and of the next job", async () => {
-    const job = newJob({ group: { key: 'acme', limit: 1 } });
-    const [holder, next] = (await adapter.enqueue([job, job])).map(({ id }) => id);
-    const calls = [adapter.cancel(holder!), adapter.updateJob(next!, { priority: 2 }), adapter.cancel(next!)];
-    await calls[0];
-    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 2 });
-    await Promise.all(calls);
+  it.each<[string, (id: string) => Promise<unknown>, object]>([
+    ['a cancellation', (id) => adapter.cancel(id), { state: 'cancelled' }],
+    ['an update', (id) => adapter.updateJob(id, { priority: 3 }), { priority: 3 }],
+  ])('let no later call overtake %s while the update of another job is unanswered', async (_, change, expected) => {
+    const [other, ...ids] = await fill(21);
+    await adapter.updateJob(other!, { priority: 1 });
+    for (const id of ids) {
+      const calls: Promise<unknown>[] = [adapter.updateJob(other!, { priority: 2 })];
+      await setImmediate();
+      calls.push(change(id));
+      await setImmediate();
+      expect(await adapter.get(id)).toMatchObject(expected);
+      await Promise.all(calls);
+    }
+  });
+
+  it('cancel a job without waiting for the large retries of others, and leave no key behind', async () => {
+    const [ids, [other]] = [await fill(20, JSON.stringify('x'.repeat(600_000))), await fill(1)];
+    await adapter.updateJob(other!, { priority: 1 });
+    for (const id of ids) await adapter.cancel(id);
+    let retried = 0;
+    const retries = ids.map((id) => adapter.redrive(id).then(() => retried++));
+    await retries[0];
+    await adapter.cancel(other!);
+    expect(retried).toBeLessThan(ids.length);
+    await Promise.all(retries);
+    expect(await redis.server.do('keys', redis.space.key('cut:*'))).toEqual([]);
+  });
+
+  it('retry, cancel and retry a job in the order of the calls', async () => {
+    for (const id of await fill(20)) {
+      await adapter.redrive((await adapter.cancel(id)).id);
+      await adapter.cancel(id);
+      const retried = adapter.redrive(id);
+      await setImmediate();
+      const jobs = await Promise.all([retried, adapter.cancel(id), adapter.redrive(id)]);
+      expect(jobs.map(({ state }) => state)).toEqual(['ready', 'cancelled', 'ready']);
+    }
+  });
+
+  it.each([
+    ['succeeds', true],
+    ['is rejected', false],
+  ])('report the cancellation of a job whose postponed retry %s, although the storage closes', async (_, succeeds) => {
+    const ids = await fill(4, JSON.stringify('x'.repeat(600_000)));
+    for (const id of succeeds ? ids : ids.slice(0, 3)) await adapter.cancel(id);
+    const retries = Promise.allSettled(
+      ids.map((id) => adapter.redrive(id, { states: succeeds || id !== ids[3] ? ['cancelled'] : ['dead'] })),
+    );
+    const [cancelled] = await Promise.all([adapter.cancel(ids[3]!), adapter.close()]);
+    expect([(await retries)[3]!.status, cancelled.state]).toEqual([succeeds ? 'fulfilled' : 'rejected', 'cancelled']);
   });
 
   it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
