@@ -35,6 +35,10 @@ export interface BatcherOptions<Op, Reply> {
 
 interface Waiting<Op, Reply> {
   readonly sinceMs: number;
+  /** The position of the op in the order of arrival. */
+  readonly position: number;
+  /** The last position when an ordered op was first postponed. Later ops stay out of its batch, or the server could prefer them forever. */
+  lastCompanion?: number;
   readonly op: Op;
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: unknown) => void;
@@ -56,6 +60,7 @@ export class CommandBatcher<Op, Reply> {
   #wasAlone = false;
   /** True while this batcher waits for the limiter. */
   #entering = false;
+  #arrivals = 0;
   #unanswered = 0;
   /** The postponed ops that have not returned to the line yet, in the order in which they were sent. */
   readonly #postponed: Waiting<Op, Reply>[] = [];
@@ -74,7 +79,7 @@ export class CommandBatcher<Op, Reply> {
     return new Promise<Reply>((resolve, reject) => {
       const isSequential = isEager && this.#wasAlone && this.isIdle;
       this.#wasAlone = this.isIdle;
-      this.#waiting.push({ sinceMs, op, resolve, reject });
+      this.#waiting.push({ sinceMs, position: ++this.#arrivals, op, resolve, reject });
       if (isSequential) return this.#enter();
       if (this.#scheduled) return;
       this.#scheduled = true;
@@ -137,6 +142,7 @@ export class CommandBatcher<Op, Reply> {
 
   #setAside(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
     const postponed = batch.filter((_, i) => !(replies[i] instanceof Error) && this.options.isPostponed!(replies[i] as Reply));
+    if (this.options.isOrdered) for (const waiting of postponed) waiting.lastCompanion ??= this.#arrivals;
     this.#postponed.push(...postponed);
     return replies;
   }
@@ -149,10 +155,11 @@ export class CommandBatcher<Op, Reply> {
     const batch: Waiting<Op, Reply>[] = [];
     const postponed: Waiting<Op, Reply>[] = [];
     const keys = new Set<string>();
+    const { lastCompanion = Infinity } = this.#waiting[this.#first]!;
     for (let weight = 0; this.#first < end; this.#first++) {
       const next = this.#waiting[this.#first]!;
       weight += this.#weigh(next.op);
-      if (weight > limit && batch.length > 0) break;
+      if ((weight > limit && batch.length > 0) || next.position > lastCompanion) break;
       const key = keyOf?.(next.op);
       if (key !== undefined && keys.has(key)) postponed.push(next);
       else batch.push(next);

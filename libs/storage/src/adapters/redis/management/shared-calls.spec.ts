@@ -224,6 +224,17 @@ describeRedis('concurrent calls on Redis', () => {
     expect([(await retries)[3]!.status, cancelled.state]).toEqual([succeeds ? 'fulfilled' : 'rejected', 'cancelled']);
   });
 
+  it("cancel the holder of a group's slot although cancellations of large jobs keep arriving", async () => {
+    const ids = await fill(100, JSON.stringify('x'.repeat(300_000)));
+    const holder = await add(adapter, { group: { key: 'acme', limit: 1 } });
+    const cancelled = adapter.cancel(holder).then(() => ids.length);
+    const cancelRest = async () => {
+      while (ids.length > 0) await adapter.cancel(ids.pop()!);
+    };
+    await Promise.all(Array.from({ length: 10 }, cancelRest));
+    expect(await cancelled).toBeGreaterThan(50);
+  });
+
   it('do not shorten a claim because an earlier one has nearly filled the reply', async () => {
     const payload = JSON.stringify('x'.repeat(100_000));
     for (const queue of ['a', 'b']) await adapter.enqueue(Array.from({ length: 5 }, () => newJob({ queue, payload })));
