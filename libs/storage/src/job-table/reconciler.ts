@@ -60,7 +60,7 @@ export class Reconciler {
     for (const entry of this.jobs.states.groups.surplusAmong(ready)) this.wake(entry, now);
   }
 
-  /** Call this after a replay, which reports every finished child again. An emptied parent must not get their outcomes back. */
+  /** Call this after a replay or an import, which report every finished child again. An emptied parent must not get their outcomes back. */
   skipEmptiedParents(): void {
     const { finishedChildren } = this.jobs.families;
     for (const child of finishedChildren) {

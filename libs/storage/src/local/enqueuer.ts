@@ -69,8 +69,11 @@ export class LocalEnqueuer {
       table.jobs.raiseEpochFloor(epochFloor);
       journal.append(table.jobs.clock(now().mono));
     }
-    const enforceLimits = (): void => table.reconciler.enforceLimits(plan.fresh, now());
-    return this.#store(plan, () => [...plan.outcomes], enforceLimits);
+    const afterCommit = (): void => {
+      table.reconciler.skipEmptiedParents();
+      table.reconciler.enforceLimits(plan.fresh, now());
+    };
+    return this.#store(plan, () => [...plan.outcomes], afterCommit);
   }
 
   /** Deletes the oldest done and cancelled jobs until the table uses no more than `memoryBytes`. */

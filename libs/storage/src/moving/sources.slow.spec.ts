@@ -50,6 +50,21 @@ describePlaces('Moving and swapping', (places) => {
     return messages.join('\n');
   }
 
+  it.each(KINDS)("does not give an emptied parent its children's outcomes back on %s", async (kind) => {
+    const [from, to] = [places.empty('wal'), places.empty(kind)];
+    await places.use(from, async (storage) => {
+      await storage.enqueue([
+        { ...JOB, id: 'parent', dedupeKey: 'once', removeOnDone: true },
+        { ...JOB, id: 'child', queue: 'children', parent: 'parent' },
+      ]);
+      await storage.ack((await storage.claim({ ...CLAIM, queue: 'children' }))[0]!, '"private"');
+      await drain(storage);
+      expect(await storage.get('parent')).toMatchObject({ emptied: true });
+    });
+    await migrate({ from, to });
+    expect((await places.use(to, (storage) => storage.saved('parent', { of: 'outcomes' }))).values).toEqual([]);
+  });
+
   it('keeps fingerprints, the epoch floor, large steps, schedules, pauses and records on the way through all storages', async () => {
     const request = { ...JOB, id: 'order', dedupeKey: 'once', fingerprint: 'long'.repeat(50) };
     const [text, floor, schedule] = ['x'.repeat(2 ** 20), 2 ** 52, { text: 'at night', dueAt: 1000 }];
