@@ -1,4 +1,5 @@
 import type { Clock, Lease } from '@orchd/storage/core';
+import { getHeapStatistics } from 'node:v8';
 import type { Job } from '../job/job.js';
 import { KEEP_MS, withResult, type Outcome } from './outcomes.js';
 
@@ -7,6 +8,8 @@ const MAX_JOBS = 10_000;
 const MAX_CHARACTERS = 8 * 2 ** 20;
 /** A generation that is younger than this can grow to several times its limits, so that a burst does not overtake an announcement. */
 const BURST = { ms: 1000, factor: 16 } as const;
+/** Even in a burst, the two generations must leave most of a small heap free. */
+const MAX_BURST_CHARACTERS = getHeapStatistics().heap_size_limit / 8;
 
 export interface RecentOutcome extends Outcome {
   /** The write to the shared records, once a wait has asked for it. */
@@ -29,7 +32,7 @@ export class RecentOutcomes {
   add(outcome: RecentOutcome): void {
     const ageMs = outcome.atMs - this.#startedMs;
     const fill = Math.max(this.#current.size / MAX_JOBS, this.#characters / MAX_CHARACTERS);
-    if (ageMs >= KEEP_MS || fill >= (ageMs < BURST.ms ? BURST.factor : 1)) {
+    if (ageMs >= KEEP_MS || fill >= (ageMs < BURST.ms ? BURST.factor : 1) || this.#characters >= MAX_BURST_CHARACTERS) {
       this.#previous = this.#current;
       this.#current = new Map();
       this.#characters = 0;
