@@ -234,6 +234,22 @@ describe('a postponed op', () => {
     expect(await replies).toEqual([1, 2, 3, 4]);
   });
 
+  it.each([false, true])('is not starved by later ops that the server prefers (ordered: %s)', async (isOrdered) => {
+    const ran: number[] = [];
+    const send = async (ops: readonly number[]) => {
+      await turn();
+      ran.push(ops.at(-1)!);
+      return ops.map((op) => (op === ops.at(-1) ? op : undefined));
+    };
+    const batcher = new CommandBatcher({ send, limit: 100, isOrdered, isPostponed });
+    let next = 2;
+    const pushRest = async () => {
+      while (next < 100) await batcher.push(next++);
+    };
+    await Promise.all([batcher.push(1), pushRest(), pushRest(), pushRest()]);
+    expect(ran.slice(0, 4)).toEqual([4, 3, 2, 1]);
+  });
+
   /** Two batches are in flight. The reply to the first has room for one op, and `second` answers the one that follows it. */
   async function sendInOrder(second: () => undefined[]) {
     const ran: number[] = [];

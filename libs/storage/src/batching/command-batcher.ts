@@ -37,7 +37,7 @@ interface Waiting<Op, Reply> {
   readonly sinceMs: number;
   /** The position of the op in the order of arrival. */
   readonly position: number;
-  /** The last position when an ordered op was first postponed. Later ops stay out of its batch, or the server could prefer them forever. */
+  /** The last position when the op was first postponed. Later ops stay out of its batch, or the server could prefer them forever. */
   lastCompanion?: number;
   readonly op: Op;
   readonly resolve: (reply: Reply) => void;
@@ -142,7 +142,7 @@ export class CommandBatcher<Op, Reply> {
 
   #setAside(batch: readonly Waiting<Op, Reply>[], replies: readonly (Reply | Error)[]): readonly (Reply | Error)[] {
     const postponed = batch.filter((_, i) => !(replies[i] instanceof Error) && this.options.isPostponed!(replies[i] as Reply));
-    if (this.options.isOrdered) for (const waiting of postponed) waiting.lastCompanion ??= this.#arrivals;
+    for (const waiting of postponed) waiting.lastCompanion ??= this.#arrivals;
     this.#postponed.push(...postponed);
     return replies;
   }
