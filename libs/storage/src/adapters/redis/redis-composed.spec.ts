@@ -145,6 +145,24 @@ describeRedis('groups, unique keys, children and steps on Redis', () => {
       expect(await drain(adapter)).toEqual(['retrying', 'urgent', 'z', 'a', 'parent', 'later']);
     });
 
+    it("does not give an emptied parent its children's outcomes back", async () => {
+      const first = (await redis.space.opened()).adapter;
+      await first.enqueue([
+        newJob({ id: 'parent', forChildren: true, dedupeKey: 'once', removeOnDone: true }),
+        newJob({ parent: 'parent' }),
+      ]);
+      await drain(first);
+      await first.close();
+      // The repair deletes this key after it has scanned all jobs.
+      await redis.server.do('set', redis.space.key('c:unique:lost'), 'missing');
+      await redis.space.requestRepair();
+
+      const { adapter } = await redis.space.opened();
+      await eventually(async () => expect(await redis.space.keys('c:unique:*')).toEqual([]));
+      expect(await adapter.get('parent')).toMatchObject({ emptied: true });
+      expect((await adapter.saved('parent', { of: 'outcomes' })).values).toEqual([]);
+    });
+
     it('unblocks the group and the parent of deleted hashes, and deletes what those jobs have left', async () => {
       const first = (await redis.space.opened()).adapter;
       const holder = await takeNew(first, { group: GROUP, unique: { key: 'key' } });

@@ -44,7 +44,7 @@ local function parent_of(child)
   local owner = id .. ' ' .. child.parent_at
   if not parents[owner] then
     local job = read_job(id)
-    parents[owner] = { id = id, owner = owner, exists = job and created_at(job) == child.parent_at }
+    parents[owner] = { id = id, owner = owner, exists = job and created_at(job) == child.parent_at, emptied = job and job.emptied }
   end
   return parents[owner]
 end

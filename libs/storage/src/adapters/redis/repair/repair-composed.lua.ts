@@ -30,7 +30,7 @@ local function repair_child(job)
   local parent = children().parent_of(job)
   if not is_finished(job.is) then
     if parent.exists then children().open_child(job) end
-  elseif not parent.exists or not redis.call('ZSCORE', composed_key('tally', parent.owner), job.id) then
+  elseif not parent.exists or not parent.emptied and not redis.call('ZSCORE', composed_key('tally', parent.owner), job.id) then
     close_finished_child(job)
   end
 end
