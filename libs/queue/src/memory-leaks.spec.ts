@@ -3,6 +3,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createQueue } from './standalone/index.js';
+import { outcomeOf, withResult } from './waiting/outcomes.js';
+import { RecentOutcomes } from './waiting/recent-outcomes.js';
+import { PoolFixture } from './worker-pool/pool.fixture.js';
 
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const PAGE_BYTES = 4_000_000;
@@ -19,6 +22,11 @@ async function collectGarbage(): Promise<void> {
 async function largeObjectBytes(): Promise<number> {
   await collectGarbage();
   return getHeapSpaceStatistics().reduce((sum, space) => sum + (space.space_name.includes('large') ? space.space_used_size : 0), 0);
+}
+
+async function heapBytes(): Promise<number> {
+  await collectGarbage();
+  return process.memoryUsage().heapUsed;
 }
 
 const page = (start: string): string => start.padEnd(PAGE_BYTES, '. ');
@@ -67,6 +75,18 @@ it('does not keep the large strings from which names, keys and messages were cut
   } finally {
     await queue.close();
   }
+});
+
+it('keeps a burst of results of removed jobs, and most of it outside the heap', async () => {
+  const f = await PoolFixture.create();
+  const record = await f.record(await f.enqueueRaw({}));
+  await f.close();
+  const removed = new RecentOutcomes(f.clock);
+  const ids = Array.from({ length: 30 }, (_, i) => `€ ${i}`);
+  const before = await heapBytes();
+  for (const id of ids) removed.add(outcomeOf({ ...record, id }, { state: 'done', result: JSON.stringify(page(id)) }, f.clock));
+  expect((await heapBytes()) - before).toBeLessThan(10 * PAGE_BYTES);
+  expect(ids.filter((id) => withResult(removed.get(id)!).result !== page(id))).toEqual([]);
 });
 
 it('fires the signal of a finished step with a timeout if the job is cancelled, and frees it with the job', async () => {

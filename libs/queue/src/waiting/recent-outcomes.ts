@@ -1,5 +1,4 @@
 import type { Clock, Lease } from '@orchd/storage/core';
-import { getHeapStatistics } from 'node:v8';
 import type { Job } from '../job/job.js';
 import { KEEP_MS, withResult, type Outcome } from './outcomes.js';
 
@@ -8,8 +7,6 @@ const MAX_JOBS = 10_000;
 const MAX_CHARACTERS = 8 * 2 ** 20;
 /** A generation that is younger than this can grow to several times its limits, so that a burst does not overtake an announcement. */
 const BURST = { ms: 1000, factor: 16 } as const;
-/** Even in a burst, the two generations must leave most of a small heap free. */
-const MAX_BURST_CHARACTERS = getHeapStatistics().heap_size_limit / 8;
 
 export interface RecentOutcome extends Outcome {
   /** The write to the shared records, once a wait has asked for it. */
@@ -32,14 +29,16 @@ export class RecentOutcomes {
   add(outcome: RecentOutcome): void {
     const ageMs = outcome.atMs - this.#startedMs;
     const fill = Math.max(this.#current.size / MAX_JOBS, this.#characters / MAX_CHARACTERS);
-    if (ageMs >= KEEP_MS || fill >= (ageMs < BURST.ms ? BURST.factor : 1) || this.#characters >= MAX_BURST_CHARACTERS) {
+    if (ageMs >= KEEP_MS || fill >= (ageMs < BURST.ms ? BURST.factor : 1)) {
       this.#previous = this.#current;
       this.#current = new Map();
       this.#characters = 0;
       this.#startedMs = outcome.atMs;
     }
+    const isOverLimit = this.#characters >= MAX_CHARACTERS;
     this.#current.set(outcome.job.id, outcome);
     this.#characters += (outcome.result?.length ?? 0) + (outcome.job.error?.message.length ?? 0);
+    if (isOverLimit) moveResultOffHeap(outcome);
   }
 
   get(id: string): RecentOutcome | undefined {
@@ -58,4 +57,11 @@ export class RecentOutcomes {
     this.#current.delete(id);
     this.#previous.delete(id);
   }
+}
+
+/** The results of a burst can exceed a small heap. The outcome is changed in place, because its waits and its settle share it. */
+function moveResultOffHeap(outcome: RecentOutcome): void {
+  if (outcome.result === null) return;
+  const bytes = Buffer.from(outcome.result);
+  Object.defineProperty(outcome, 'result', { get: () => bytes.toString() });
 }
