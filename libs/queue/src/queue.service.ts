@@ -291,8 +291,8 @@ export class QueueService {
    *
    * If `removeOnDone` or `removeOnDead` removes the job, these rules apply to this method and to {@link waitFor}:
    *
-   * - The process that ran the job remembers its result or error for up to a minute. Under load, it remembers at least the last 10,000 jobs
-   *   or 8 million characters of results.
+   * - The process that ran the job remembers its result or error for up to a minute. Under load, it may remember only the last 10,000 jobs, or
+   *   fewer if their results and error messages exceed 8 million characters.
    * - If another process is waiting, the storage keeps the result or error until that wait's timeout, for at least a minute and at most an
    *   hour.
    * - The process that enqueued the job can start its wait up to a minute after the job has finished, if the worker answers within five

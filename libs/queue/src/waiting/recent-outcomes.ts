@@ -1,4 +1,5 @@
 import type { Clock, Lease } from '@orchd/storage/core';
+import { deserialize, serialize } from 'node:v8';
 import type { Job } from '../job/job.js';
 import { KEEP_MS, withResult, type Outcome } from './outcomes.js';
 
@@ -62,6 +63,7 @@ export class RecentOutcomes {
 /** The results of a burst can exceed a small heap. The outcome is changed in place, because its waits and its settle share it. */
 function moveResultOffHeap(outcome: RecentOutcome): void {
   if (outcome.result === null) return;
-  const bytes = Buffer.from(outcome.result);
-  Object.defineProperty(outcome, 'result', { get: () => bytes.toString() });
+  // Unlike UTF-8, this encoding is never larger than the string.
+  const bytes = serialize(outcome.result);
+  Object.defineProperty(outcome, 'result', { get: () => deserialize(bytes) as string });
 }
