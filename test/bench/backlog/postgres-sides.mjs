@@ -1,4 +1,5 @@
 import { Logger, makeWorkerUtils, run } from 'graphile-worker';
+import pg from 'pg';
 import { PgBoss } from 'pg-boss';
 import { urlOf } from '../lib/postgres-server.mjs';
 
@@ -41,14 +42,20 @@ async function openPgBoss(port) {
   };
 }
 
+/** graphile-worker leaves its own pools without a listener while they close, so dropping the database could crash the benchmark. */
+function openPool(port) {
+  const ignore = () => undefined;
+  return new pg.Pool({ connectionString: urlOf(port) }).on('error', ignore).on('connect', (client) => client.on('error', ignore));
+}
+
 async function openGraphile(port) {
-  const connectionString = urlOf(port);
-  const utils = await makeWorkerUtils({ connectionString, logger: SILENT });
+  const pools = [openPool(port), openPool(port)];
+  const utils = await makeWorkerUtils({ pgPool: pools[0], logger: SILENT });
   await utils.migrate();
   let runner;
   const work = async (concurrency, handled) => {
     const taskList = { [TASK]: async () => handled() };
-    runner = await run({ connectionString, concurrency, noHandleSignals: true, taskList, logger: SILENT });
+    runner = await run({ pgPool: pools[1], concurrency, noHandleSignals: true, taskList, logger: SILENT });
   };
   return {
     enqueue: () => utils.addJob(TASK, PAYLOAD),
@@ -58,6 +65,7 @@ async function openGraphile(port) {
     async close() {
       await runner?.stop();
       await utils.release();
+      await Promise.all(pools.map((pool) => pool.end()));
     },
   };
 }
