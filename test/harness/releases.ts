@@ -25,6 +25,7 @@ const COMMITS = {
   '0.12.0': '61e6d92',
   '0.13.0': 'f790800',
   '1.0.0': '994fd2f',
+  '1.1.0': '8897259b',
 };
 const ROOT = join(import.meta.dirname, '../..');
 const ENTRY = `export * from './libs/queue/src/standalone/index.ts'; export { createStorage } from './libs/storage/src/storage.factory.ts';`;

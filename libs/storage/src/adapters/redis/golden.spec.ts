@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { JobRecord, StorageAdapter } from '../../contract/index.js';
-import { drain, useRedis, type TestRedis } from './adapter.fixture.js';
+import { drain, eventually, useRedis, type TestRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 
 type Pairs = Record<string, string>;
@@ -13,6 +13,8 @@ interface StoredKey {
   readonly set?: string[];
   readonly zset?: Pairs;
   readonly stream?: Pairs;
+  /** How many entries of the stream have been delivered, and not settled. */
+  readonly pending?: number;
 }
 
 /** A namespace as a released version writes it, and its jobs. Every later version must read it, so these files must never change. */
@@ -25,7 +27,7 @@ function readGolden(name: string): Golden {
   return JSON.parse(readFileSync(new URL(`golden/${name}.json`, import.meta.url), 'utf8')) as Golden;
 }
 
-function* commandsToRestore(key: string, { string, hash, list, set, zset, stream }: StoredKey): Generator<string[]> {
+function* commandsToRestore(key: string, { string, hash, list, set, zset, stream, pending }: StoredKey): Generator<string[]> {
   if (string) yield ['set', key, string];
   if (hash) yield ['hset', key, ...Object.entries(hash).flat()];
   if (list) yield ['rpush', key, ...list];
@@ -33,6 +35,7 @@ function* commandsToRestore(key: string, { string, hash, list, set, zset, stream
   if (zset) yield ['zadd', key, ...Object.entries(zset).flatMap(([member, score]) => [score, member])];
   if (stream) yield ['xgroup', 'create', key, 'orchd', '0', 'mkstream'];
   for (const [entry, id] of Object.entries(stream ?? {})) yield ['xadd', key, entry, 'j', id];
+  if (pending) yield ['xreadgroup', 'group', 'orchd', 'orchd', 'count', String(pending), 'streams', key, '>'];
 }
 
 async function restore({ server, space }: TestRedis, golden: Golden): Promise<StorageAdapter> {
@@ -42,6 +45,33 @@ async function restore({ server, space }: TestRedis, golden: Golden): Promise<St
   // A recent repair keeps the adapter from rebuilding the indexes, which would hide a change of their format.
   await server.do('hset', space.key('fmt'), 'audited', Date.now());
   return (await space.opened()).adapter;
+}
+
+for (const version of ['0.1.0', '0.2.0']) {
+  describeRedis(`a namespace that version ${version} wrote in format 4`, () => {
+    const redis = useRedis();
+    const golden = readGolden(`format-4-${version}`);
+
+    it('has the same jobs, and counts them', async () => {
+      const adapter = await restore(redis, golden);
+      expect((await adapter.list()).jobs).toMatchObject(golden.jobs);
+      expect(await adapter.counts()).toMatchObject({ delayed: 1, ready: 3, active: 1, done: 1, dead: 1, cancelled: 1 });
+      expect(await adapter.schedules()).toHaveLength(version === '0.1.0' ? 0 : 1);
+    });
+
+    it('finishes every job once, including the one whose worker is gone', async () => {
+      const adapter = await restore(redis, golden);
+      expect(await drain(adapter)).toEqual(['urgent', 'retrying', 'ready']);
+      await adapter.reap(10);
+      await adapter.promote('delayed');
+      await adapter.redrive('dead');
+      const finished: string[] = [];
+      await eventually(async () => {
+        finished.push(...(await drain(adapter)));
+        expect(finished.toSorted()).toEqual(['active', 'dead', 'delayed']);
+      });
+    });
+  });
 }
 
 describeRedis('a namespace that version 0.3.0 wrote in format 5', () => {

@@ -1,0 +1,80 @@
+// Each directory in `golden` is the log of one release, as it was on the disk while that release was running. Never change one.
+// After a release, add its log with `ORCHD_GOLDEN=write-workflows npm run jest -- stored-workflows`.
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { createQueue, type Queue } from 'orchd';
+import { systemClock } from '../../libs/storage/src/contract/index.js';
+import { ServiceFixture } from '../harness/index.js';
+import { importRelease, releasesFrom } from '../harness/releases.js';
+import { leaveUnfinished, workerFor, WORKFLOWS, workflowsOf } from './unfinished-workflows.js';
+
+const GOLDEN = join(import.meta.dirname, 'golden');
+const SEGMENT = 'wal-0000000001.log';
+const DAY = 86_400_000;
+const orchd = new ServiceFixture('file');
+
+if (process.env.ORCHD_GOLDEN === 'write-workflows') {
+  it.each(releasesFrom('0.3.0'))('writes the log of %s', async (release) => {
+    const [dataDir, outage] = [orchd.folder(), new AbortController()];
+    const { runs, options } = workerFor(workflowsOf(release), outage.signal);
+    const queue = await (await importRelease(release)).createQueue({ ...options, dataDir });
+    try {
+      await leaveUnfinished(queue, runs);
+      const { jobs } = await queue.list({ limit: 100 });
+      mkdirSync(join(GOLDEN, release));
+      writeFileSync(join(GOLDEN, release, `${SEGMENT}.gz`), gzipSync(readFileSync(join(dataDir, SEGMENT))));
+      const states = Object.fromEntries(jobs.map(({ id, state }) => [id, state]));
+      writeFileSync(join(GOLDEN, release, 'content.json'), `${JSON.stringify({ writtenAt: Date.now(), states }, null, 2)}\n`);
+    } finally {
+      outage.abort();
+      await queue.close();
+    }
+  });
+}
+
+describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
+  const { writtenAt, states } = JSON.parse(readFileSync(join(GOLDEN, release, 'content.json'), 'utf8')) as {
+    writtenAt: number;
+    states: Record<string, string>;
+  };
+  const { runs, options } = workerFor(workflowsOf(release));
+
+  /** Opens a copy of the log with a clock that starts at the given time. */
+  function open(time: number): Promise<Queue> {
+    const [dataDir, shift] = [orchd.folder(), time - Date.now()];
+    writeFileSync(join(dataDir, SEGMENT), gunzipSync(readFileSync(join(GOLDEN, release, `${SEGMENT}.gz`))));
+    return createQueue({ ...options, dataDir, clock: { ...systemClock, wallMs: () => Date.now() + shift } });
+  }
+
+  it('has every job in its state, and a timeline for each', async () => {
+    const queue = await open(writtenAt);
+    try {
+      const { jobs } = await queue.list({ limit: 100 });
+      expect(Object.fromEntries(jobs.map(({ id, state }) => [id, state]))).toEqual({
+        ...states,
+        crashed: expect.stringMatching(/ready|delayed/),
+      });
+      for (const id of workflowsOf(release)) expect((await queue.timeline(id))!.entries).not.toEqual([]);
+    } finally {
+      await queue.close();
+    }
+  });
+
+  describe('eight days later', () => {
+    let queue: Queue;
+    beforeAll(async () => {
+      queue = await open(writtenAt + 8 * DAY);
+      await queue.resume('default');
+    });
+    afterAll(() => queue.close());
+
+    it.each(workflowsOf(release))('finishes the workflow "%s", and repeats no step', async (id) => {
+      const workflow = WORKFLOWS[id]!;
+      await workflow.after?.(queue, id);
+      expect(await queue.waitFor(id)).toMatchObject(workflow.job);
+      expect(runs[id]).toEqual(workflow.runs);
+    });
+  });
+});
