@@ -4,7 +4,7 @@ import { deriveSeed } from './scripts/jest/commit-seed.mjs';
 import { findMemoryDirectory } from './scripts/jest/memory-directory.mjs';
 
 // A shell may have exported the settings of a real queue, which the tests must never reach.
-const TEST_VARIABLE = /^ORCHD_((TEST|KIT|SIM)_.+|.+_(ROUNDS|PROGRAMS)|COMPARE|GOLDEN|ORDERS|SCREENSHOTS)$/;
+const TEST_VARIABLE = /^ORCHD_((TEST|KIT|SIM)_.+|.+_(ROUNDS|PROGRAMS)|GOLDEN|ORDERS|SCREENSHOTS)$/;
 for (const name of Object.keys(process.env)) if (name.startsWith('ORCHD_') && !TEST_VARIABLE.test(name)) delete process.env[name];
 
 const isFullTier = process.env.ORCHD_TEST_TIER === 'full';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Guide } from '../harness/guide.js';
 import { describeWith } from '../harness/index.js';
-import { extractRelease, historyUpTo } from '../harness/releases.js';
+import { extractRelease, HISTORY, LAST_RELEASE } from '../harness/releases.js';
 import { README_EXAMPLE } from './bundled-project.js';
 import { InstallFixture, QUIET, run } from './install-fixture.js';
 import { startRegistry, type LocalRegistry } from './local-registry.js';
@@ -104,12 +104,12 @@ describe.each(MANAGERS)('$name', ({ name, cli, frozen, lockfile }) => {
   });
 });
 
-describeWith([historyUpTo('0.11.0')], 'a project with the tarball of 0.11.0', () => {
-  const sources = install.emptyFolder('0.11.0');
-  const tarball = join(sources, 'orchd-0.11.0.tgz');
+describeWith([HISTORY], `a project with the tarball of ${LAST_RELEASE}`, () => {
+  const sources = install.emptyFolder('released');
+  const tarball = join(sources, `orchd-${LAST_RELEASE}.tgz`);
 
   beforeAll(async () => {
-    extractRelease('0.11.0', sources, ['.']);
+    extractRelease(sources, ['.']);
     unlinkSync(join(sources, 'node_modules'));
     // Its build patches the version of Terminus in its own lockfile.
     await run(sources, 'npm', 'ci', ...QUIET, '--workspaces', '--legacy-peer-deps', '--ignore-scripts', '--prefer-offline');
@@ -118,7 +118,7 @@ describeWith([historyUpTo('0.11.0')], 'a project with the tarball of 0.11.0', ()
 
   it.each(MANAGERS)('moves to the registry with $name', async ({ name, cli, frozen }) => {
     const cwd = writeProject(install.emptyFolder(`${name}-moving`));
-    expect(await sh(cwd, `${cli} add 'orchd@file:${tarball}' && ${cli} run start`)).toContain('in a thread\n0.11.0\n');
+    expect(await sh(cwd, `${cli} add 'orchd@file:${tarball}' && ${cli} run start`)).toContain(`in a thread\n${LAST_RELEASE}\n`);
     await sh(cwd, `${cli} add orchd@latest && ${cli} ${frozen}`);
     await expectWorking(cwd, cli);
   });

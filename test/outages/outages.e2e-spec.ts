@@ -12,7 +12,7 @@ import { describePostgres } from '../../libs/storage/src/adapters/postgres/postg
 import { Guide } from '../harness/guide.js';
 import { command, describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 import { startSite, type Outage, type Site, type Storage } from './servers.js';
 
 jest.setTimeout(300_000);
@@ -189,39 +189,22 @@ function itRecoversFromKill(storage: Storage): void {
 }
 
 describePostgres('an outage', () => {
-  describeWith([REDIS, command('pgbouncer'), historyUpTo('0.8.0')], 'of all workers', () => {
+  describeWith([REDIS, command('pgbouncer'), HISTORY], 'of all workers', () => {
     for (const storage of ['redis', 'postgres', 'pgbouncer'] as const) itRepeatsNothing(storage, ['restart', 'freeze', 'failover']);
     itRepeatsNothing('remote', ['restart', 'freeze']);
     for (const storage of ['redis', 'postgres', 'remote'] as const) itStopsHandlers(storage);
     for (const storage of ['redis', 'postgres'] as const) itRecoversFromKill(storage);
     for (const storage of ['redis', 'postgres', 'pgbouncer'] as const) itResendsToReplica(storage);
 
-    it.concurrent.each(['redis', 'postgres'] as const)('loses no work of new workers next to 0.8.0 on %s', (storage) =>
+    it.concurrent.each(['redis', 'postgres'] as const)(`loses no work of new workers next to ${LAST_RELEASE} on %s`, (storage) =>
       onFleet(storage, 'restart', async (fleet) => {
         await fleet.start();
         const ids = await fleet.enqueue(48, ['job.plain', 'job.returning', 'job.steps', 'job.batch']);
-        await fleet.start({}, await importRelease('0.8.0'));
+        await fleet.start({}, await importRelease());
         await fleet.site.interrupt(OUTAGE_MS, () => fleet.open('early'));
         fleet.open('late');
         expect(new Set((await fleet.finish(ids)).map(({ state }) => state))).toEqual(new Set(['done']));
         expect([...fleet.finished].sort()).toEqual(ids.toSorted());
-      }),
-    );
-
-    it.concurrent('leaves the trace that the upgrade page describes, if 0.8.0 has finished a job without its work', () =>
-      onFleet('redis', 'restart', async (fleet) => {
-        const trace = new Guide('upgrading/from-0.x.md')
-          .section('Jobs that are done without their work')
-          .quote(/Search your log output for\s+`([^`]+)`/);
-        await fleet.start({ outageWaitMs: 60_000 }, await importRelease('0.8.0'));
-        const ids = await fleet.enqueue(10, ['job.returning'], ['late']);
-        await fleet.site.interrupt(OUTAGE_MS);
-        const jobs = await fleet.finish(ids);
-        const isSuspect = ({ id, startedAt }: Job) =>
-          fleet.warnings.some(({ message, at }) => message.includes(trace) && message.includes(id) && startedAt! < at);
-        const lost = ids.filter((id) => !fleet.finished.has(id));
-        expect(lost).not.toEqual([]);
-        expect(jobs.filter(isSuspect).map(({ id }) => id)).toEqual(lost);
       }),
     );
   });

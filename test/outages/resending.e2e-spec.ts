@@ -7,7 +7,7 @@ import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-p
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { describeWith, eventually } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { HISTORY, importRelease } from '../harness/releases.js';
 
 jest.setTimeout(300_000);
 
@@ -74,7 +74,7 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
     expect(outcomes.map(({ created }) => created)).toEqual([true, true, true, true, false]);
     const runs: string[] = [];
     const handlers = { [MARK]: { handle: ({ id }: Job) => runs.push(id) } };
-    await (await open({ ...at(server), handlers }, (await importRelease('0.12.0')).createQueue)).untilEmpty();
+    await (await open({ ...at(server), handlers }, (await importRelease()).createQueue)).untilEmpty();
     expect(runs).toHaveLength(7);
     expect(runs).toEqual(expect.arrayContaining(outcomes.map(({ id }) => id)));
   });
@@ -172,7 +172,7 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
   });
 }
 
-describeWith([REDIS, historyUpTo('0.12.0')], 'resendEnqueues', () => {
+describeWith([REDIS, HISTORY], 'resendEnqueues', () => {
   describe('on Redis', () => itResends('redis', () => RedisServer.start()));
   describePostgres('on PostgreSQL', () => itResends('postgres', () => PostgresServer.start('fsync=off')));
 });

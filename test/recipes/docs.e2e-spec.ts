@@ -1,8 +1,6 @@
 import { describe, expect, it, jest } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { describeWith } from '../harness/describe-with.js';
-import { historyUpTo, LAST_RELEASE, readReleasedFile, releasedFiles, releasesFrom } from '../harness/releases.js';
 import { typeErrors } from '../harness/type-check.js';
 
 // These tests run the TypeScript compiler.
@@ -12,7 +10,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const SKIPPED = /(^|\/)(node_modules|dist|reports|coverage|\.git)$/;
 
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
-const prose = (page: string, text = read(page)) => text.replace(/^```.*?^```$/gms, '');
+const prose = (page: string) => read(page).replace(/^```.*?^```$/gms, '');
 
 function pagesIn(dir: string): string[] {
   return readdirSync(join(ROOT, dir), { withFileTypes: true }).flatMap((entry) => {
@@ -117,8 +115,8 @@ describe('the tour of the source', () => {
 });
 
 describe('the links between pages', () => {
-  const headings = (page: string, text?: string) =>
-    Array.from(prose(page, text).matchAll(/^#+ (.*)$/gm), ([, title]) =>
+  const headings = (page: string) =>
+    Array.from(prose(page).matchAll(/^#+ (.*)$/gm), ([, title]) =>
       title!
         .toLowerCase()
         .replace(/[^\w -]/g, '')
@@ -136,16 +134,5 @@ describe('the links between pages', () => {
       ({ target, anchor }) => !exists(target) || (anchor !== undefined && !anchors.get(target)?.includes(anchor)),
     );
     expect(broken).toEqual([]);
-  });
-
-  // Messages, alerts and installed copies of the manual link to these anchors.
-  describeWith([historyUpTo(LAST_RELEASE)], 'from elsewhere', () => {
-    it.each(releasesFrom('0.13.0'))('still lead to the sections of %s', (release) => {
-      const pages = releasedFiles(release, 'docs/guides', 'docs/operations', 'docs/storages');
-      const lost = pages.flatMap((page) =>
-        headings(page, readReleasedFile(release, page)).flatMap((anchor) => (anchorsOf(page).includes(anchor) ? [] : `${page}#${anchor}`)),
-      );
-      expect(lost).toEqual([]);
-    });
   });
 });

@@ -1,5 +1,4 @@
 // A workflow that starts during an outage, and what the operator does about it: how both are generated, printed and made smaller.
-import { releasesFrom, type Release } from '../harness/releases.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import { generate, print, smaller, statementsOf, type Block, type Program } from '../workflows/program.js';
 
@@ -33,16 +32,13 @@ const FAILING: Block = [
   { id: 'first', kind: 'children', mode: 'broken', read: 'states' },
 ];
 
-export function withAlert(work: Block, exit: 'rethrow' | 'continue'): Block {
+function withAlert(work: Block, exit: 'rethrow' | 'continue'): Block {
   return [{ id: 'all', kind: 'try', blocks: [work, [{ id: 'alert', kind: 'step', mode: 'ok' }]], exit }];
 }
 
-/** Generates a scenario that uses only the handler options of the release, which would ignore the others. */
-export function generateScenario(random: SeededRandom, release: Release): Scenario {
+export function generateScenario(random: SeededRandom): Scenario {
   const chance = (share: number): boolean => random.next() < share;
-  const program = generate(random, chance(0.15) && releasesFrom('0.7.0').includes(release) ? 'cancelOnFailure' : undefined, {
-    fanOuts: true,
-  });
+  const program = generate(random, chance(0.15) ? 'cancelOnFailure' : undefined, { fanOuts: true });
   // Retries differ most after a handler has acted on a failure, so many programs fail early, and many report their failure in a step.
   const work = chance(0.3) ? [random.pick(FAILING), ...program.body] : program.body;
   const body = chance(0.4) ? withAlert(work, random.pick(['rethrow', 'rethrow', 'continue'] as const)) : work;

@@ -145,9 +145,7 @@ export class Stage {
     for (let cursor: string | null | undefined; cursor !== null;) {
       const page = await this.#queue.list({ limit: 1000, cursor });
       for (const job of page.jobs) {
-        const { state, attempts, result, error, waitsFor = null } = job;
-        // Lists have no `failure` up to version 0.7.0.
-        const { failure } = (await this.#queue.get(job.id))!;
+        const { state, attempts, result, error, failure, waitsFor = null } = job;
         const { reports, events } = this.#recordOf(job);
         const effects = reports
           .filter(({ kind }) => EFFECTS.includes(kind))

@@ -3,7 +3,7 @@ import { expect, it } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeWith } from '../harness/index.js';
-import { historyUpTo, LAST_RELEASE, readReleasedFile } from '../harness/releases.js';
+import { HISTORY, LAST_RELEASE, readReleasedFile } from '../harness/releases.js';
 import { typeErrors } from '../harness/type-check.js';
 
 const REPORT = 'docs/api/report.api.md';
@@ -14,9 +14,9 @@ function unionsIn(report: string): Record<string, string[]> {
   return Object.fromEntries(Array.from(unions, ([, name, members]) => [name!, members!.split(' | ').sort()]));
 }
 
-describeWith([historyUpTo(LAST_RELEASE)], 'the public unions', () => {
+describeWith([HISTORY], 'the public unions', () => {
   it(`have the same members as in ${LAST_RELEASE}`, () => {
-    const released = unionsIn(readReleasedFile(LAST_RELEASE, REPORT));
+    const released = unionsIn(readReleasedFile(REPORT));
     expect(Object.keys(released)).toEqual(expect.arrayContaining(['HttpErrorCode', 'SkipReason']));
     expect(unionsIn(readFileSync(join(import.meta.dirname, '../..', REPORT), 'utf8'))).toMatchObject(released);
   });

@@ -1,10 +1,10 @@
-// What the comparison needs from a release, or from today's code.
+// What the comparison needs from the last release and from today's code.
 import { readFileSync } from 'node:fs';
 import { RemoteWorkers } from 'orchd';
 import { createTestQueue } from 'orchd/testing';
 import { parse } from 'yaml';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';
-import { importRelease, readReleasedFile, type Release } from '../harness/releases.js';
+import { importRelease, readReleasedFile } from '../harness/releases.js';
 
 const ALERTS = 'deploy/alerts.yaml';
 const CODE = { createTestQueue, RemoteWorkers, serveApi };
@@ -16,12 +16,15 @@ const ENTRY = `
 
 export type Version = typeof CODE & { readonly alerts: readonly { readonly alert?: string; readonly expr: string }[] };
 
-/** Without a release, this returns today's code. */
-export async function loadVersion(release?: Release): Promise<Version> {
-  const code = release ? await importRelease<typeof CODE>(release, ENTRY) : CODE;
-  const rules = release ? readReleasedFile(release, ALERTS) : readFileSync(new URL(`../../${ALERTS}`, import.meta.url), 'utf8');
-  const { groups } = parse(rules) as { groups: { rules: Version['alerts'] }[] };
-  return { ...code, alerts: groups.flatMap((group) => group.rules) };
+function alertsIn(rules: string): Version['alerts'] {
+  return (parse(rules) as { groups: { rules: Version['alerts'] }[] }).groups.flatMap((group) => group.rules);
+}
+
+export const CURRENT: Version = { ...CODE, alerts: alertsIn(readFileSync(new URL(`../../${ALERTS}`, import.meta.url), 'utf8')) };
+
+/** Resolves with the last release and today's code. */
+export async function loadVersions(): Promise<[Version, Version]> {
+  return [{ ...(await importRelease<typeof CODE>(ENTRY)), alerts: alertsIn(readReleasedFile(ALERTS)) }, CURRENT];
 }
 
 /** Returns the metrics that the released alerts read in either version, because a new one after `unless` can silence an alert. */

@@ -3,9 +3,8 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { EventEmitter } from 'node:events';
 import { Readable } from 'node:stream';
 import { createQueue, type Job, type Queue, type WorkflowContext } from 'orchd';
-import { Guide } from '../harness/guide.js';
-import { byTier, describeWith, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { byTier, describeWith, seeded, type SeededRandom } from '../harness/index.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const METHODS = ['on', 'pipe', 'createConnection', 'upgrade', 'query', 'sendCommand', 'startSession', 'entries'];
 const FIELDS = ['request', 'req', 'config', 'url', 'method', 'headers', 'redirects', 'value', 'params'];
@@ -17,8 +16,6 @@ afterEach(async () => {
   await queue.close();
   warnings.length = 0;
 });
-// The fixture's hook deletes the data directories, so it must be defined after the one that closes the queues.
-const orchd = new ServiceFixture();
 
 function generate(random: SeededRandom, depth: number): unknown {
   if (depth === 0) return random.pick([7, '/paid', null, { accept: '*/*' }, new URL('http://localhost/')]);
@@ -66,48 +63,14 @@ async function store(create: typeof createQueue, values: unknown[]): Promise<unk
   return stored;
 }
 
-describeWith([historyUpTo('0.9.0')], "an application's own objects", () => {
-  it('are stored as 0.8.0 stored them, which 0.9.0 did not do', () =>
+describeWith([HISTORY], "an application's own objects", () => {
+  it(`are stored as ${LAST_RELEASE} stores them`, () =>
     seeded(async (random) => {
       const values = Array.from({ length: byTier({ short: 300, full: 3000 }) }, () => generate(random, random.between(1, 3)));
-      const expected = await store((await importRelease('0.8.0')).createQueue, values);
+      const expected = await store((await importRelease()).createQueue, values);
       expect(await store(createQueue, values)).toEqual(expected);
       expect(warnings.join()).not.toContain('looks like');
-      expect(await store((await importRelease('0.9.0')).createQueue, values).catch(String)).not.toEqual(expected);
     }));
-
-  it("are found by the upgrade page's script if 0.9.0 has stored null for them", async () => {
-    const dataDir = orchd.folder();
-    const customer = Object.assign(new EventEmitter(), { query: () => undefined, toJSON: () => ({ id: 7 }) });
-    const handlers = {
-      plain: () => 'sent',
-      signal: (_: Job, ctx: WorkflowContext) => ctx.waitForSignal('approval').then(() => 'sent'),
-      result: () => ({ customer }),
-      step: (_: Job, ctx: WorkflowContext) => ctx.step('load', () => customer).then(() => 'sent'),
-    };
-    queue = await (await importRelease('0.9.0')).createQueue({ dataDir, log, handlers });
-    await queue.enqueueMany([
-      { id: 'a', type: 'plain', payload: { customer } },
-      { id: 'b', type: 'result', payload: 1 },
-      { id: 'c', type: 'step', payload: 1 },
-      { id: 'd', type: 'signal', payload: 1 },
-      { id: 'intact', type: 'plain', payload: { customer: 'null' } },
-    ]);
-    await queue.signal('d', 'approval', [customer]);
-    await queue.untilEmpty();
-    await queue.close();
-
-    queue = await createQueue({ dataDir, log });
-    const page = new Guide('upgrading/from-0.x.md').section('Records that became null');
-    const printed: string[] = [];
-    await page.block(0, {}, { queue, console: { log: (...parts: string[]) => printed.push(parts.join(' ')) } });
-    expect(printed.toSorted()).toEqual([
-      'a plain payload.customer',
-      'b result result.customer',
-      'c step steps.load',
-      'd signal steps.approval.value.0',
-    ]);
-  });
 });
 
 describe.each([

@@ -1,18 +1,12 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createQueue, type Job, type Queue } from 'orchd';
-import { Guide } from '../harness/guide.js';
-import { describeWith, ServiceFixture } from '../harness/index.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
 
 const MODULE = new URL('http-clients.mjs', import.meta.url);
 const { CLIENTS, handle } = (await import(MODULE.href)) as { CLIENTS: object; handle: () => unknown };
 const SECRET = /s3cret/;
-async function rejectWith(value: unknown): Promise<never> {
-  throw await value;
-}
 
 const provider = createServer((request, response) => {
   const isDeclined = request.url!.startsWith('/declined');
@@ -24,7 +18,6 @@ afterAll(() => {
   provider.close().closeAllConnections();
 });
 
-const orchd = new ServiceFixture();
 const logged: string[] = [];
 const note = (line: string) => logged.push(line);
 const log = { debug: note, warn: note, error: note };
@@ -70,47 +63,5 @@ describe.each(['inline', 'in a thread'])('a handler that runs %s', (where) => {
       expect(JSON.stringify([jobs, logged.splice(0)])).not.toMatch(SECRET);
       if (use === 'throw the response' && client !== 'fetch') expect(jobs[0]!.error!.message).toMatch(/^(?=.*402).*card_declined/);
     });
-  });
-});
-
-describeWith([historyUpTo('0.8.0')], "the upgrade page's script", () => {
-  afterEach(() => queue.close());
-
-  it('finds the credentials that 0.8.0 has stored, and deletes them', async () => {
-    const dataDir = orchd.folder();
-    const target = { password: 's3cret' };
-    const handlers = {
-      call: handle,
-      clean: () => ({ sent: true }),
-      validate: () => rejectWith([{ target, value: target.password, property: 'password' }]),
-      query: () => Promise.reject(new Error('Failed query: insert into users values ($1)\nparams: s3cret')),
-      step: (job: Job, ctx: never) => (handle as (job: Job, ctx: never) => Promise<unknown>)(job, ctx).then(() => 'sent'),
-    };
-    queue = await (await importRelease('0.8.0')).createQueue({ dataDir, log, maxAttempts: 1, handlers });
-    const responses = await Promise.all(['axios', 'got', 'gaxios', 'superagent'].map((client) => run(client, 'return')));
-    const others = await queue.enqueueMany([
-      { type: 'validate' },
-      { type: 'query' },
-      { type: 'step', payload: { ...(responses[3]![0]!.payload as object), use: 'step' } },
-      { type: 'clean', id: 'clean' },
-    ]);
-    await queue.untilEmpty();
-    await queue.close();
-
-    queue = await createQueue({ dataDir, log });
-    const leaking = [...responses.flat(), ...others].map(({ id }) => id).filter((id) => id !== 'clean');
-    const stored = async (id: string) => JSON.stringify([await queue.get(id), await queue.saved(id, { of: 'steps' })]);
-    for (const id of leaking) expect(await stored(id)).toMatch(SECRET);
-    const page = new Guide('upgrading/from-0.x.md').section('Credentials in results and errors');
-    const printed: string[] = [];
-    const { suspects } = await page.block<{ suspects: string[] }>(
-      0,
-      {},
-      { queue, console: { log: (...parts: string[]) => printed.push(parts.join(' ')) } },
-    );
-    expect(suspects.toSorted()).toEqual(leaking.toSorted());
-    expect(printed.join()).not.toMatch(SECRET);
-    await page.block(1, {}, { queue, suspects });
-    expect((await queue.search({})).jobs.map(({ id }) => id)).toEqual(['clean']);
   });
 });

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import * as current from 'orchd';
 import type { CreateQueueOptions, Queue } from 'orchd';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const ignore = (): void => undefined;
 const monthly = { cron: '0 0 1 * *', startAt: Date.UTC(new Date().getUTCFullYear() + 2, 0, 1), payload: 'acme' };
@@ -96,10 +96,10 @@ it("on remote, a declared schedule has the worker's options, and a stored one ha
   await closeAll();
 });
 
-describeWith([historyUpTo('0.9.0')], 'an extra job and version 0.9.0', () => {
+describeWith([HISTORY], `an extra job and version ${LAST_RELEASE}`, () => {
   it("has the options of an old worker's run, and the old worker recognizes its key", async () => {
     const web = await open({ handlers: { mail: ignore } });
-    const old = await open({ handlers }, await importRelease('0.9.0'));
+    const old = await open({ handlers }, await importRelease());
     await isPlanned(web);
     const { id } = await web.schedules.run('pay:monthly', { dedupeKey: 'click' });
     expect(await web.get(id)).toMatchObject(REGULAR);

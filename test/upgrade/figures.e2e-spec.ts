@@ -2,7 +2,7 @@ import { expect, it } from '@jest/globals';
 import { createQueue, DiscardJob, type WorkflowContext } from 'orchd';
 import { ManualClock } from 'orchd/storage/testing';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const orchd = new ServiceFixture('file');
 const ignore = (): void => undefined;
@@ -11,7 +11,7 @@ const decline = () => Promise.reject(new DiscardJob('declined'));
 const order = (_: unknown, ctx: WorkflowContext) => ctx.step('charge', decline);
 const handlers = { mail: ignore, bounce: decline, order: { handle: order, steps: {}, onCancel: ignore, cancelOnFailure: true } };
 
-describeWith([historyUpTo('0.7.0')], 'after a rollback, version 0.7.0', () => {
+describeWith([HISTORY], `after a rollback, version ${LAST_RELEASE}`, () => {
   it('reads the figures, the history and the failure of an undone job', async () => {
     const clock = new ManualClock();
     const settings = { dataDir: orchd.folder(), clock, log, handlers };
@@ -28,7 +28,7 @@ describeWith([historyUpTo('0.7.0')], 'after a rollback, version 0.7.0', () => {
       await queue.close();
     }
 
-    const old = await (await importRelease('0.7.0')).createQueue(settings);
+    const old = await (await importRelease()).createQueue(settings);
     try {
       for (const range of ['hour', 'day', 'week'] as const) {
         const { done, died } = await old.fleet.activity(undefined, { range });

@@ -1,16 +1,15 @@
-// A rolling deploy from an earlier release and a rollback, while workflows are running.
+// A rolling deploy from the last release and a rollback, while workflows are running.
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import * as current from 'orchd';
 import type { CreateQueueOptions, Queue, StorageSettings } from 'orchd';
 import { PgBouncer } from '../../libs/storage/src/adapters/postgres/connection/pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { byTier, command, describeWith, eventually, ServiceFixture } from '../harness/index.js';
+import { command, describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { historyUpTo, importRelease, LAST_RELEASE, releasesFrom, type Release } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 jest.setTimeout(300_000);
 
-const RELEASES = byTier({ short: [LAST_RELEASE], full: releasesFrom('0.5.0') });
 /** The fleet has two processes, and each entry replaces the one that has been running longer. */
 const DEPLOYS = ['old', 'old', 'new', 'new', 'old', 'old'] as const;
 const ORDERS_PER_DEPLOY = 12;
@@ -19,12 +18,12 @@ const ignore = (): void => undefined;
 const log = { debug: ignore, warn: ignore, error: ignore };
 const orchd = new ServiceFixture();
 
-function itDeploysAndRollsBack(release: Release, newPlace: () => StorageSettings | Promise<StorageSettings>): void {
+function itDeploysAndRollsBack(newPlace: () => StorageSettings | Promise<StorageSettings>): void {
   const fleet: Queue[] = [];
   afterEach(() => Promise.all(fleet.splice(0).map((queue) => queue.close())));
 
   it('finishes every order, and runs each of its steps once', async () => {
-    const [place, versions] = [await newPlace(), { old: await importRelease(release), new: current }];
+    const [place, versions] = [await newPlace(), { old: await importRelease(), new: current }];
     const declined = new Set<string>();
     const effects: { id: string; step: string; version: string }[] = [];
     const handlersOf = (version: string): CreateQueueOptions['handlers'] => ({
@@ -69,37 +68,35 @@ function itDeploysAndRollsBack(release: Release, newPlace: () => StorageSettings
   });
 }
 
-for (const release of RELEASES) {
-  describeWith([historyUpTo(release)], `a fleet of ${release} and this version`, () => {
-    describe('on a shared directory', () => itDeploysAndRollsBack(release, () => ({ dataDir: orchd.folder(), shareDataDir: true })));
+describeWith([HISTORY], `a fleet of ${LAST_RELEASE} and this version`, () => {
+  describe('on a shared directory', () => itDeploysAndRollsBack(() => ({ dataDir: orchd.folder(), shareDataDir: true })));
 
-    describe('on a service of this version', () =>
-      itDeploysAndRollsBack(release, async () => ({
-        storage: 'remote',
-        remoteUrl: (await orchd.start({ flags: ['--role', 'api'] })).url,
-      })));
+  describe('on a service of this version', () =>
+    itDeploysAndRollsBack(async () => ({
+      storage: 'remote',
+      remoteUrl: (await orchd.start({ flags: ['--role', 'api'] })).url,
+    })));
 
-    describeWith([REDIS], 'on Redis', () => {
-      const redis = new RedisFixture();
-      itDeploysAndRollsBack(release, () => ({ storage: 'redis', redisUrl: redis.server.url }));
+  describeWith([REDIS], 'on Redis', () => {
+    const redis = new RedisFixture();
+    itDeploysAndRollsBack(() => ({ storage: 'redis', redisUrl: redis.server.url }));
+  });
+
+  describePostgres('on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
     });
+    afterAll(() => server.stop());
+    describe('directly', () => itDeploysAndRollsBack(() => ({ storage: 'postgres', postgresUrl: server.url() })));
 
-    describePostgres('on PostgreSQL', () => {
-      let server: PostgresServer;
+    describeWith([command('pgbouncer')], 'behind PgBouncer', () => {
+      let pooler: PgBouncer;
       beforeAll(async () => {
-        server = await PostgresServer.start('fsync=off');
+        pooler = await PgBouncer.start(server, 'transaction');
       });
-      afterAll(() => server.stop());
-      describe('directly', () => itDeploysAndRollsBack(release, () => ({ storage: 'postgres', postgresUrl: server.url() })));
-
-      describeWith([command('pgbouncer')], 'behind PgBouncer', () => {
-        let pooler: PgBouncer;
-        beforeAll(async () => {
-          pooler = await PgBouncer.start(server, 'transaction');
-        });
-        afterAll(() => pooler.stop());
-        itDeploysAndRollsBack(release, () => ({ storage: 'postgres', postgresUrl: pooler.url, postgresSchema: 'pooled' }));
-      });
+      afterAll(() => pooler.stop());
+      itDeploysAndRollsBack(() => ({ storage: 'postgres', postgresUrl: pooler.url, postgresSchema: 'pooled' }));
     });
   });
-}
+});

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ErrorsDto, JobDto } from 'orchd/api';
 import { describeWith, eventually, JobClient, ServiceFixture } from '../harness/index.js';
-import { buildRelease, historyUpTo, releasesOfTier } from '../harness/releases.js';
+import { buildRelease, HISTORY, LAST_RELEASE } from '../harness/releases.js';
 
 jest.setTimeout(300_000);
 
@@ -29,40 +29,38 @@ const PLACES = {
 
 const orchd = new ServiceFixture();
 
-for (const release of releasesOfTier('0.7.0')) {
-  describeWith([historyUpTo(release)], `a handler that imports ${release}`, () => {
-    it.each(['thread', 'process'])('can throw every outcome, also in a step, with runIn %s', async (runIn) => {
-      const cases = Object.keys(PLACES).flatMap((place) =>
-        Object.keys(OUTCOMES).map((thrown, i) => ({ place, thrown, id: `${place}-${i}` })),
-      );
-      const handlers = orchd.folder();
-      writeFileSync(
-        join(handlers, 'mail.mjs'),
-        `import { DiscardJob, RateLimited, SnoozeJob } from ${JSON.stringify(await buildRelease(release))};
+describeWith([HISTORY], `a handler that imports ${LAST_RELEASE}`, () => {
+  it.each(['thread', 'process'])('can throw every outcome, also in a step, with runIn %s', async (runIn) => {
+    const cases = Object.keys(PLACES).flatMap((place) =>
+      Object.keys(OUTCOMES).map((thrown, i) => ({ place, thrown, id: `${place}-${i}` })),
+    );
+    const handlers = orchd.folder();
+    writeFileSync(
+      join(handlers, 'mail.mjs'),
+      `import { DiscardJob, RateLimited, SnoozeJob } from ${JSON.stringify(await buildRelease())};
         export const type = 'mail', options = { runIn: '${runIn}' };
         const cases = { ${cases.map(({ id, place, thrown }) => `'${id}': (ctx, fail = () => { throw ${thrown}; }) => ${PLACES[place as 'step']}`).join(',\n')} };
         export const handle = (job, ctx) => cases[job.id](ctx);`,
-      );
-      const service = await orchd.start({ storage: 'memory', flags: ['--handlers', handlers, '--workers', '1'] });
-      const jobs = new JobClient(service);
-      for (const { id, thrown } of cases) {
-        await jobs.accepted({ id, type: 'mail', max_attempts: 1, group: { key: id, limit: 1 } });
-        const job = await eventually(`the outcome of ${id}`, async () => {
-          const { body } = await service.call<JobDto>('GET', `/jobs/${id}`);
-          return body.starts > 0 && body.state !== 'active' && body;
-        });
-        expect(job).toMatchObject({ id, ...OUTCOMES[thrown]!.job });
-        if (thrown !== 'new RateLimited(3_600_000)') continue;
-        expect((await service.call('GET', '/queues')).body).toMatchObject({ queues: [{ paused: true }] });
-        await service.post(`/jobs/${id}/cancel`);
-        await service.post('/queues/default/resume');
-      }
-      const discarded = cases.filter(({ thrown }) => OUTCOMES[thrown]!.isDeliberate).length;
-      const endings = await eventually('all deaths in the figures', async () => {
-        const { body } = await service.call<ErrorsDto>('GET', '/errors');
-        return body.endings?.died === discarded + Object.keys(PLACES).length && body.endings;
+    );
+    const service = await orchd.start({ storage: 'memory', flags: ['--handlers', handlers, '--workers', '1'] });
+    const jobs = new JobClient(service);
+    for (const { id, thrown } of cases) {
+      await jobs.accepted({ id, type: 'mail', max_attempts: 1, group: { key: id, limit: 1 } });
+      const job = await eventually(`the outcome of ${id}`, async () => {
+        const { body } = await service.call<JobDto>('GET', `/jobs/${id}`);
+        return body.starts > 0 && body.state !== 'active' && body;
       });
-      expect(endings).toMatchObject({ discarded });
+      expect(job).toMatchObject({ id, ...OUTCOMES[thrown]!.job });
+      if (thrown !== 'new RateLimited(3_600_000)') continue;
+      expect((await service.call('GET', '/queues')).body).toMatchObject({ queues: [{ paused: true }] });
+      await service.post(`/jobs/${id}/cancel`);
+      await service.post('/queues/default/resume');
+    }
+    const discarded = cases.filter(({ thrown }) => OUTCOMES[thrown]!.isDeliberate).length;
+    const endings = await eventually('all deaths in the figures', async () => {
+      const { body } = await service.call<ErrorsDto>('GET', '/errors');
+      return body.endings?.died === discarded + Object.keys(PLACES).length && body.endings;
     });
+    expect(endings).toMatchObject({ discarded });
   });
-}
+});

@@ -1,10 +1,8 @@
 import { afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import type { StorageSettings } from '@orchd/storage';
-import * as current from 'orchd';
-import type { Queue } from 'orchd';
+import { createQueue, type Queue } from 'orchd';
 import { migrate } from 'orchd/storage/migration';
-import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { eventually, ServiceFixture } from '../harness/index.js';
 
 /** The runs are far in the future, so that none becomes due on a slow machine. */
 const TIME = `${new Date().getUTCFullYear() + 2}-01-01T00:00:00.000Z`;
@@ -19,11 +17,11 @@ afterEach(async () => {
   for (const queue of queues.splice(0).reverse()) await queue.close();
 });
 
-async function startWorker(settings: StorageSettings, version = current) {
+async function startWorker(settings: StorageSettings) {
   const lines: string[] = [];
   const note = (line: string) => lines.push(line);
   const log = { debug: ignore, info: note, warn: note, error: note };
-  const queue = await version.createQueue({ ...settings, log, handlers: { pay: { schedules: { monthly }, handle: ignore } } });
+  const queue = await createQueue({ ...settings, log, handlers: { pay: { schedules: { monthly }, handle: ignore } } });
   queues.push(queue);
   return {
     queue,
@@ -49,7 +47,7 @@ describe('a paused schedule on a remote storage', () => {
   let remoteUrl: string;
 
   async function connect(scopes: string): Promise<Queue> {
-    const queue = await current.createQueue(as(scopes));
+    const queue = await createQueue(as(scopes));
     queues.push(queue);
     return queue;
   }
@@ -98,37 +96,4 @@ it.each([false, true])('a pause moves to another storage (the target already has
   expect(await queue.schedules.get(NAME)).toMatchObject({ paused: true, nextAt: null });
   await queue.schedules.resume(NAME);
   await runIs('delayed');
-});
-
-describeWith([historyUpTo('0.7.0')], 'a paused schedule and workers of 0.7.0', () => {
-  it('is resumed by a rollback, until the next upgrade', async () => {
-    const settings = { dataDir: orchd.folder() };
-    await pauseAndStop(settings);
-    const old = await startWorker(settings, await importRelease('0.7.0'));
-    await old.runIs('delayed');
-    await old.queue.close();
-    const upgraded = await startWorker(settings);
-    await upgraded.runIs('cancelled');
-    await upgraded.queue.schedules.resume(NAME);
-    await upgraded.runIs('delayed');
-  });
-
-  it('warns about the run of an old worker, until a new worker cancels it', async () => {
-    const remoteToken = 'worker-0123456789abcdef';
-    const { url } = await orchd.start({
-      flags: ['--role', 'api', '--remote-types', 'pay', '--api-token', `all:work+enqueue+read+operate:${remoteToken}`],
-    });
-    const settings = { storage: 'remote', remoteUrl: url, remoteToken } as const;
-    await pauseAndStop(settings);
-    const old = await startWorker(settings, await importRelease('0.7.0'));
-    await old.runIs('delayed');
-    const operator = await current.createQueue(settings);
-    queues.push(operator);
-    await eventually('the warning', async () => (await operator.schedules.get(NAME))?.warnings?.length === 1);
-    await startWorker(settings);
-    await old.runIs('cancelled');
-    expect(await operator.schedules.get(NAME)).toMatchObject({ paused: true, warnings: [] });
-    await operator.schedules.resume(NAME);
-    await old.runIs('delayed');
-  });
 });

@@ -1,44 +1,38 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { JobRecord, StorageAdapter } from '@orchd/storage';
 import { add, all, eventually, FAILED, take } from '../../libs/storage/src/adapters/redis/adapter.fixture.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { RedisStorageAdapter } from '../../libs/storage/src/adapters/redis/redis.adapter.js';
 import { WalStorageAdapter } from '../../libs/storage/src/adapters/wal/index.js';
-import { byTier, describeWith, seeded } from '../harness/index.js';
+import { describeWith, seeded, ServiceFixture } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
-import { extractRelease, historyUpTo, LAST_RELEASE, RELEASES, type Release } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const JOBS = 400;
 
+const ENTRY = `
+  export { RedisStorageAdapter } from './libs/storage/src/adapters/redis/index.ts';
+  export { WalStorageAdapter } from './libs/storage/src/adapters/wal/index.ts';`;
+
 type AdapterClass = new (options: { url: string; prefix: string }) => StorageAdapter;
 
-for (const version of byTier<Release[]>({ short: ['0.1.0', '0.3.0', '0.4.0', LAST_RELEASE], full: RELEASES })) {
-  describeWith([REDIS, historyUpTo(version)], `${version} and this version, sharing one Redis or one WAL,`, () => describeRelease(version));
-}
+const orchd = new ServiceFixture();
 
-function describeRelease(version: Release): void {
-  let folder: string;
+describeWith([REDIS, HISTORY], `${LAST_RELEASE} and this version, sharing one Redis or one WAL,`, () => {
   let server: RedisServer;
   let Released: AdapterClass;
+  let ReleasedWal: typeof WalStorageAdapter;
   let spaces = 0;
   let prefix: string;
   const adapters: StorageAdapter[] = [];
 
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    extractRelease(version, folder);
-    const released = (await import(join(folder, 'libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
-    Released = released.RedisStorageAdapter;
+    const released = await importRelease<{ RedisStorageAdapter: AdapterClass; WalStorageAdapter: typeof WalStorageAdapter }>(ENTRY);
+    [Released, ReleasedWal] = [released.RedisStorageAdapter, released.WalStorageAdapter];
     server = await RedisServer.start();
   });
 
-  afterAll(async () => {
-    await server.stop();
-    rmSync(folder, { recursive: true });
-  });
+  afterAll(() => server.stop());
 
   beforeEach(() => {
     prefix = `rolling-${++spaces}`;
@@ -81,9 +75,7 @@ function describeRelease(version: Release): void {
     await writer.extend([{ lease: await one('telling'), progress: { percent: 50, note: 'half' }, log: ['a line'] }], 60_000);
     const jobs = await all(writer);
     expect(jobs).toHaveLength(10);
-    // The release does not report the owner of an active job.
-    const withoutOwner = ({ owner: _, ...job }: JobRecord) => job;
-    expect((await all(reader)).map(withoutOwner)).toEqual(jobs.map(withoutOwner));
+    expect(await all(reader)).toEqual(jobs);
     expect(await reader.counts()).toEqual(await writer.counts());
   });
 
@@ -112,12 +104,9 @@ function describeRelease(version: Release): void {
     expect(await successor.schedules()).toHaveLength(1);
   });
 
-  it('allow a WAL to be rolled back to the old version, until it has a schedule that the old version cannot read', async () => {
-    const released = (await import(join(folder, 'libs/storage/src/adapters/wal/index.ts'))) as {
-      WalStorageAdapter: typeof WalStorageAdapter;
-    };
-    const options = { dir: join(folder, 'data') };
-    const [successor, release] = [new WalStorageAdapter(options), new released.WalStorageAdapter(options)];
+  it('allow a WAL to be rolled back to the old version', async () => {
+    const options = { dir: orchd.folder() };
+    const [successor, release] = [new WalStorageAdapter(options), new ReleasedWal(options)];
     adapters.push(successor, release);
     await successor.open();
     const id = await add(successor, { meta: { tenant: 'acme' }, delayMs: 3_600_000 });
@@ -130,8 +119,7 @@ function describeRelease(version: Release): void {
     await successor.open();
     await successor.changeSchedule({ name: 'nightly', expected: null, next: { text: 'text', dueAt: 1 } });
     await successor.close();
-    if (version !== '0.1.0') expect(await release.open().then(() => release.schedules())).toHaveLength(1);
-    else await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
+    expect(await release.open().then(() => release.schedules())).toHaveLength(1);
   });
 
   it('finish every job and never reuse an epoch, while workers of both versions start and stop', () =>
@@ -141,7 +129,7 @@ function describeRelease(version: Release): void {
       for (let i = 0; i < JOBS; i++) {
         await add(producers[i % 2]!, { ...options, priority: random.between(0, 9), delayMs: Math.max(0, random.between(-50, 50)) });
       }
-      // Meanwhile, both versions rebuild the indexes, each in its own way.
+      // Meanwhile, both versions rebuild the indexes.
       await server.do('hdel', `{${prefix}}:fmt`, 'audited');
       const deliveries = new Set<string>();
       const done = new Set<string>();
@@ -178,4 +166,4 @@ function describeRelease(version: Release): void {
         await eventually(async () => expect(await adapter.counts()).toMatchObject({ ready: 0, active: 0, delayed: 0, done: JOBS }));
       }
     }));
-}
+});

@@ -7,7 +7,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { createQueue, type Queue } from 'orchd';
 import { systemClock } from '../../libs/storage/src/contract/index.js';
 import { ServiceFixture } from '../harness/index.js';
-import { importRelease, releasesFrom } from '../harness/releases.js';
+import { importRelease, LAST_RELEASE } from '../harness/releases.js';
 import { leaveUnfinished, workerFor, WORKFLOWS, workflowsOf } from './unfinished-workflows.js';
 
 const GOLDEN = join(import.meta.dirname, 'golden');
@@ -16,17 +16,17 @@ const DAY = 86_400_000;
 const orchd = new ServiceFixture('file');
 
 if (process.env.ORCHD_GOLDEN === 'write-workflows') {
-  it.each(releasesFrom('0.3.0'))('writes the log of %s', async (release) => {
+  it(`writes the log of ${LAST_RELEASE}`, async () => {
     const [dataDir, outage] = [orchd.folder(), new AbortController()];
-    const { runs, options } = workerFor(workflowsOf(release), outage.signal);
-    const queue = await (await importRelease(release)).createQueue({ ...options, dataDir });
+    const { runs, options } = workerFor(workflowsOf(LAST_RELEASE), outage.signal);
+    const queue = await (await importRelease()).createQueue({ ...options, dataDir });
     try {
       await leaveUnfinished(queue, runs);
       const { jobs } = await queue.list({ limit: 100 });
-      mkdirSync(join(GOLDEN, release));
-      writeFileSync(join(GOLDEN, release, `${SEGMENT}.gz`), gzipSync(readFileSync(join(dataDir, SEGMENT))));
+      mkdirSync(join(GOLDEN, LAST_RELEASE));
+      writeFileSync(join(GOLDEN, LAST_RELEASE, `${SEGMENT}.gz`), gzipSync(readFileSync(join(dataDir, SEGMENT))));
       const states = Object.fromEntries(jobs.map(({ id, state }) => [id, state]));
-      writeFileSync(join(GOLDEN, release, 'content.json'), `${JSON.stringify({ writtenAt: Date.now(), states }, null, 2)}\n`);
+      writeFileSync(join(GOLDEN, LAST_RELEASE, 'content.json'), `${JSON.stringify({ writtenAt: Date.now(), states }, null, 2)}\n`);
     } finally {
       outage.abort();
       await queue.close();

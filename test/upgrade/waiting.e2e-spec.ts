@@ -4,7 +4,7 @@ import type { HandlerContext, Job, JobRequest, Queue, StorageSettings } from 'or
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { historyUpTo, importRelease, releasesOfTier, type Release } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 /** A job with a negative size dies. The larger result takes several records. */
@@ -105,14 +105,10 @@ function itWorksInBothDirections(newPlace: () => StorageSettings): void {
   });
 }
 
-for (const release of releasesOfTier('0.4.0')) {
-  describeWith([historyUpTo(release)], `version ${release} and this version`, () => describeRelease(release));
-}
-
-function describeRelease(release: Release): void {
+describeWith([HISTORY], `version ${LAST_RELEASE} and this version`, () => {
   let places = 0;
   beforeAll(async () => {
-    versions.old = await importRelease(release);
+    versions.old = await importRelease();
   });
 
   describe('on a shared directory', () => itWorksInBothDirections(() => ({ dataDir: orchd.folder(), shareDataDir: true })));
@@ -130,4 +126,4 @@ function describeRelease(release: Release): void {
     afterAll(() => server.stop());
     itWorksInBothDirections(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
   });
-}
+});

@@ -4,7 +4,7 @@ import type { CreateQueueOptions, HandlerOptions, Job, Queue, StorageSettings, W
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { historyUpTo, importRelease, releasesOfTier } from '../harness/releases.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 /** A signal of this size is not copied into the saved wait. */
@@ -53,7 +53,7 @@ const died = (id: string) => expect(queue!.result(id)).rejects.toMatchObject({ j
 
 /** @param newPlace returns the settings of an empty storage */
 function itContinuesWorkflows(newPlace: () => StorageSettings): void {
-  /** Saves every kind of value that version 0.4.0 knows, and has three waits. */
+  /** Saves steps, a failure and a cursor, and has three waits. */
   async function order(_: Job, ctx: WorkflowContext): Promise<unknown> {
     const stock = await Promise.all(['north', 'south'].map((name) => ctx.step(name, work(name))));
     const label = await ctx.step('label', () => ctx.step('address', work('address')));
@@ -116,7 +116,6 @@ function itContinuesWorkflows(newPlace: () => StorageSettings): void {
   });
 }
 
-/** Version 0.5.0 is the first one with the option `steps` and with `ctx.version`. */
 function itContinuesStepsWithAttempts(newPlace: () => StorageSettings): void {
   const withSteps = (handle: (ctx: WorkflowContext) => Promise<unknown>, options?: HandlerOptions) => ({
     order: { handle: (_: Job, ctx: WorkflowContext) => handle(ctx), steps: { maxAttempts: 1 }, ...options },
@@ -241,27 +240,24 @@ function itContinuesStepsWithAttempts(newPlace: () => StorageSettings): void {
   });
 }
 
-function describeReleases(newPlace: () => StorageSettings): void {
-  // Version 0.4.0 skips the cases of steps with attempts.
-  for (const release of releasesOfTier('0.4.0', '0.5.0')) {
-    describeWith([historyUpTo(release)], `of version ${release} and this version`, () => {
-      beforeAll(async () => {
-        versions.old = await importRelease(release);
-      });
-      afterEach(() => queue?.close());
-      itContinuesWorkflows(newPlace);
-      if (release !== '0.4.0') itContinuesStepsWithAttempts(newPlace);
+function describeBothVersions(newPlace: () => StorageSettings): void {
+  describeWith([HISTORY], `of version ${LAST_RELEASE} and this version`, () => {
+    beforeAll(async () => {
+      versions.old = await importRelease();
     });
-  }
+    afterEach(() => queue?.close());
+    itContinuesWorkflows(newPlace);
+    itContinuesStepsWithAttempts(newPlace);
+  });
 }
 
 let places = 0;
 
-describe('workflows on the WAL', () => describeReleases(() => ({ dataDir: orchd.folder() })));
+describe('workflows on the WAL', () => describeBothVersions(() => ({ dataDir: orchd.folder() })));
 
 describeWith([REDIS], 'workflows on Redis', () => {
   const redis = new RedisFixture();
-  describeReleases(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${++places}` }));
+  describeBothVersions(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${++places}` }));
 });
 
 describePostgres('workflows on PostgreSQL', () => {
@@ -270,5 +266,5 @@ describePostgres('workflows on PostgreSQL', () => {
     server = await PostgresServer.start('fsync=off');
   });
   afterAll(() => server.stop());
-  describeReleases(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
+  describeBothVersions(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
 });

@@ -5,24 +5,23 @@ import { byTier } from '../harness/index.js';
 import { commitSeed, SeededRandom } from '../harness/seeded-random.js';
 import { generateScenario, printScenario, type Scenario } from '../released/scenario.js';
 import { Stage } from '../released/stage.js';
-import { loadVersion } from '../released/version.js';
+import { CURRENT } from '../released/version.js';
 import type { RunEvent } from './run.js';
 
 jest.setTimeout(900_000);
 
 const DEAD_JOBS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 60, full: 400 }));
-const version = await loadVersion();
 
 /** Keeps the actions during the outage, except for those that repeat steps themselves. */
 function generateOutage(seed: number): Scenario {
-  const scenario = generateScenario(new SeededRandom(seed), '0.7.0');
+  const scenario = generateScenario(new SeededRandom(seed));
   const end = scenario.actions.findIndex(({ kind }) => kind === 'endOutage');
   const actions = scenario.actions.slice(0, Math.max(end, 1)).filter(({ kind }) => kind !== 'retryFrom' && kind !== 'startOver');
   return { ...scenario, actions: [...actions, { kind: 'endOutage' }], hasAttempts: true, hasHealthyJobs: false, isScraped: false };
 }
 
 function afterOutage<T>(scenario: Scenario, use: (stage: Stage) => Promise<T>): Promise<T> {
-  return Stage.with(version, scenario, async (stage) => {
+  return Stage.with(CURRENT, scenario, async (stage) => {
     for (const action of scenario.actions) await stage.act(action);
     return use(stage);
   });

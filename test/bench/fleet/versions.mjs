@@ -9,9 +9,9 @@ import { ROOT } from '../lib/checkouts.mjs';
  * The bundles of the tests would be unfair to the release, because they set the name of each closure at run time.
  */
 export async function buildVersions(folder) {
-  const { extractRelease, historyUpTo, LAST_RELEASE, PATHS } = await importReleases();
-  if (!historyUpTo(LAST_RELEASE).met) return { current: { name: 'orchd', library: 'orchd' } };
-  extractRelease(LAST_RELEASE, folder, ['libs/storage/src', 'libs/queue/src']);
+  const { extractRelease, HISTORY, LAST_RELEASE, PATHS } = await importReleases();
+  if (!HISTORY.met) return { current: { name: 'orchd', library: 'orchd' } };
+  extractRelease(folder, ['libs/storage/src', 'libs/queue/src']);
   const build = (name, root) => {
     const outfile = join(folder, `${name}.mjs`);
     buildSync({

@@ -1,0 +1,24 @@
+// An adapter that is published as a package extends the contract in its own copy of orchd.
+import { expect, it } from '@jest/globals';
+import { createQueue, type WorkflowContext } from 'orchd';
+import { KEY_A } from '../../libs/storage/src/encryption/keys.fixture.js';
+import { describeWith } from '../harness/index.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
+
+describeWith([HISTORY], `an adapter that extends the contract of ${LAST_RELEASE}`, () => {
+  it.each(['without', 'with'])('runs a workflow and a bulk action %s encryption', async (word) => {
+    const encryptionKeys = word === 'with' ? [KEY_A] : undefined;
+    const adapter = await (await importRelease()).createStorage({ storage: 'memory' });
+    const order = (_: unknown, ctx: WorkflowContext) => ctx.children('labels', [{ type: 'label' }]).results();
+    const queue = await createQueue({ adapter, encryptionKeys, handlers: { order, label: () => 'printed' } });
+    try {
+      expect(await queue.enqueueAndWait({ type: 'order' })).toEqual(['printed']);
+      const { id } = await queue.enqueue({ type: 'order', payload: 'acme', delayMs: 3_600_000 });
+      expect((await adapter.get(id))!.payload).toMatch(encryptionKeys ? /^enc1:/ : '"acme"');
+      expect(await queue.bulk('cancel', { states: ['delayed'] })).toMatchObject({ count: 1, skipped: 0 });
+      await expect(queue.runNow(id)).rejects.toMatchObject({ code: 'already_finished' });
+    } finally {
+      await queue.close();
+    }
+  });
+});
