@@ -280,7 +280,7 @@ describe('a loosely written value', () => {
 describe('a secret in a file', () => {
   const folder = mkdtempSync(join(tmpdir(), 'orchd-secrets-'));
   afterAll(() => rmSync(folder, { recursive: true }));
-  const file = (text: string): string => {
+  const file = (text: string | Buffer): string => {
     const path = join(folder, 'secret');
     writeFileSync(path, text);
     return path;
@@ -300,6 +300,14 @@ describe('a secret in a file', () => {
     expect(problems(['--redis-ca', file('hunter2')])).toEqual([
       '--redis-ca (ORCHD_REDIS_CA): must be a certificate in PEM, or a file with one; got a value that is not shown',
     ]);
+  });
+
+  it.each([
+    ['ORCHD_API_TOKEN_FILE', Buffer.from('\ufeffa-token-in-a-file\r\n', 'utf16le')],
+    ['ORCHD_POSTGRES_URL_FILE', Buffer.from('postgres://me:gr\xfcn@host/db', 'latin1')],
+    ['ORCHD_REDIS_CA_FILE', Buffer.from(rootCertificates[0]!, 'utf16le')],
+  ])('is rejected in %s if it is not UTF-8', (variable, bytes) => {
+    expect(problems([], { [variable]: file(bytes) })).toEqual([expect.stringContaining('Save it as UTF-8')]);
   });
 
   it('is rejected if it is invalid, without being printed, rather than serving without a token', () => {

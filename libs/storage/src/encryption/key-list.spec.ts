@@ -72,7 +72,7 @@ it('never takes an empty, missing or ambiguous source for "no keys"', () => {
   expect(rejection(undefined, { ORCHD_ENCRYPTION_KEYS: '""' })).toContain('is empty');
   expect(rejection(undefined, { ORCHD_ENCRYPTION_KEYS_FILE: '' })).toContain('is empty');
   expect(rejection(undefined, fromFile('\n'))).toContain('empty file');
-  expect(rejection(undefined, fromFile(Buffer.from(`\ufeff${A}\r\n`, 'utf16le')))).toContain('must be 32 bytes in Base64');
+  expect(rejection(undefined, fromFile(Buffer.from(`\ufeff${A}\r\n`, 'utf16le')))).toContain('Save it as UTF-8');
   expect(rejection(undefined, { ORCHD_ENCRYPTION_KEYS_FILE: A })).toContain('must name a file that can be read');
   expect(rejection(undefined, { ...fromFile(A), ORCHD_ENCRYPTION_KEYS: B })).toContain('cannot be combined');
 });

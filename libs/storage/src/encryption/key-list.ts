@@ -22,6 +22,5 @@ export function parseKeys(text: string): readonly string[] {
 
 /** If only the file is wrong, a new key would make the stored data unreadable. */
 function adviceFor(entry: string): string {
-  if (entry.includes('\0')) return 'The file seems to be UTF-16, so save it as UTF-8';
   return /#|^(\/\/|;)$/.test(entry) ? 'Comments are not allowed, so remove them' : 'Create a key with: openssl rand -base64 32';
 }

@@ -258,6 +258,13 @@ function readSecretFile(file: string, variable: string): string {
     const { code } = error as NodeJS.ErrnoException;
     throw new InvalidArgumentError(variable, `must name a file that can be read (${code})`);
   }
+  checkUtf8(text, variable);
   if (bareText(text) === '') throw new InvalidArgumentError(variable, 'names an empty file');
   return text;
+}
+
+/** A file that is read as UTF-8 has U+FFFD in place of invalid bytes, and NUL characters if it is UTF-16. */
+export function checkUtf8(text: string, setting: string): void {
+  if (/[\0\ufffd]/.test(text))
+    throw new InvalidArgumentError(setting, 'names a file in another encoding, such as UTF-16. Save it as UTF-8');
 }

@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { RedisOptions } from 'ioredis';
 import { InvalidArgumentError } from '../../../contract/index.js';
+import { checkUtf8 } from '../../../settings/setting-text.js';
 import type { PemSetting, RedisAccess } from '../../../settings/storage.settings.js';
 import { parseRedisUrl } from './redis-url.js';
 
@@ -57,6 +58,8 @@ export function pemOf(setting: PemSetting, textOrFile: string): string {
     parse(text);
     return text;
   } catch {
+    // The comments around valid PEM may have any encoding, so this is checked only after a failure.
+    checkUtf8(text, setting);
     const what = setting === 'ORCHD_REDIS_KEY' ? 'private key without a passphrase' : 'certificate';
     throw new InvalidArgumentError(setting, `must be a ${what} in PEM, or a file with one`);
   }
