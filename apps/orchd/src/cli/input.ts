@@ -1,30 +1,27 @@
-import { isUtf8 } from 'node:buffer';
-import { existsSync, readFileSync } from 'node:fs';
 import { UsageError } from './command-error.js';
-import { warn } from './output.js';
 
-const RAW_ARGUMENTS = '/proc/self/cmdline';
+/** Decoders put this character in place of invalid bytes. It cannot be distinguished from one that was in the input, so both are rejected. */
+export const REPLACEMENT_CHARACTER = '\ufffd';
 
-/** Node silently replaces argument bytes that are not UTF-8 with U+FFFD. Only Linux shows whether that happened or the character was typed. */
 export function checkArgumentEncoding(argv: readonly string[]): void {
-  if (!argv.some((argument) => argument.includes('\ufffd'))) return;
-  if (existsSync(RAW_ARGUMENTS) && !isUtf8(readFileSync(RAW_ARGUMENTS))) {
-    throw new UsageError('arguments must be UTF-8; check the encoding of the script or terminal');
-  }
-  warn('an argument contains the replacement character U+FFFD, which usually means that the original text was not UTF-8');
+  if (!argv.some((argument) => argument.includes(REPLACEMENT_CHARACTER))) return;
+  throw new UsageError('arguments must be UTF-8, without the replacement character U+FFFD. Check the encoding of the script or terminal');
 }
 
-/** Decodes UTF-8, or the UTF-16 with a byte order mark that Windows PowerShell writes. Any other encoding would be a guess. */
-export function decodeText(bytes: Buffer, name: string): string {
-  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-  let text: string;
-  try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  } catch (error) {
-    throw new UsageError(`${name} must be UTF-8; convert it first, for example with iconv -f WINDOWS-1252 -t UTF-8`, { cause: error });
+/**
+ * Decodes a stream in the encoding of its byte order mark, or in `encoding` if it has none. Invalid bytes do not throw, so the caller must
+ * reject {@link REPLACEMENT_CHARACTER}.
+ */
+export async function* decode(chunks: AsyncIterable<Buffer>, encoding = 'utf-8'): AsyncGenerator<string> {
+  const { DecodeStream } = await import('encoding-sniffer');
+  // Four bytes hold any byte order mark, and are too few for the declarations of HTML and XML that the library also follows.
+  const decoder = new DecodeStream({ userEncoding: encoding, maxBytes: 4 });
+  // A pipeline would read ahead. That pending read would keep a failed command alive for as long as its input stays open.
+  for await (const chunk of chunks) {
+    decoder.write(chunk);
+    yield (decoder.read() as string | null) ?? '';
   }
-  if (text.includes('\0')) throw new UsageError(`${name} must be UTF-8, but contains NUL bytes; it may be UTF-16 or UTF-32`);
-  return text;
+  yield* decoder.end();
 }
 
 /** Asks a yes/no question on the terminal. Resolves with true without asking if there is no terminal, so that scripts are never blocked. */

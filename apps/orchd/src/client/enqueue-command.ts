@@ -7,11 +7,11 @@ import { firstLine } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { compose, COMPOSITION_FLAGS } from './composition-flags.js';
-import { enqueueFile, type FileOptions } from './enqueue-file.js';
+import type { FileOptions } from './enqueue-file.js';
 import { describeJob, FINAL_STATES } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
-import { NO_DELIMITER } from './rows/csv-delimiter.js';
 import { repeatedName } from './rows/csv-header.js';
+import { NO_DELIMITER } from './rows/csv-record.js';
 import { pathOf } from './service-client.js';
 import { addFlags, duration, freeText, META_FLAG, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
@@ -40,7 +40,7 @@ const FILE_FLAGS: RequestFlags<FileOptions> = {
   headerLine: ['--header-line <n>', 'line of the CSV header; the lines above it are skipped', positiveNumber],
   columns: ['--columns <a,b>', 'column names of a CSV file without a header; with --header-line, they replace the header', columns],
   spaces: ['--spaces <mode>', 'trim or keep the spaces around unquoted CSV values (default: detected)', spaces],
-  encoding: ['--encoding <name>', 'such as windows-1250 (default: UTF-8, UTF-16 or Windows-1252, detected)', word],
+  encoding: ['--encoding <name>', 'encoding of a file without a byte order mark, such as windows-1252 (default: utf-8)', word],
   fromLine: ['--from-line <n>', 'skip the rows that start before this line', positiveNumber],
   dryRun: ['--dry-run', 'print the job requests of the file instead of sending them', () => true],
 };
@@ -96,6 +96,7 @@ async function enqueueRows(
   if ((payload ?? context.flags.wait ?? composition.unique ?? composition.debounce ?? composition.children) !== undefined) {
     throw new UsageError('--file cannot be combined with a payload, --wait, --unique, --debounce or --children');
   }
+  const { enqueueFile } = await import('./enqueue-file.js');
   await enqueueFile(context, { ...(await compose({ ...requestFields(JOB_FLAGS, context.flags), type: '' }, composition)), type }, options);
 }
 

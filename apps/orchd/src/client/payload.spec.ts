@@ -1,24 +1,31 @@
+import { Readable } from 'node:stream';
 import { describe, expect, it } from '@jest/globals';
-import { decodeText } from '../cli/input.js';
-import { parsePayload } from './payload.js';
+import { parsePayload, readText } from './payload.js';
 
 const JSON_TEXT = '{"name":"Zoë Müller"}';
 
 describe('a payload file', () => {
+  const read = (bytes: Buffer): Promise<string> => readText(Readable.from(Array.from(bytes, (byte) => Buffer.of(byte))), 'payload');
+
   it.each([
     ['UTF-8', Buffer.from(JSON_TEXT)],
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${JSON_TEXT}`)],
     ['UTF-16LE', Buffer.from(`\ufeff${JSON_TEXT}`, 'utf16le')],
     ['UTF-16BE', Buffer.from(`\ufeff${JSON_TEXT}`, 'utf16le').swap16()],
-  ])('is read in %s', (_, bytes) => {
-    expect(decodeText(bytes, 'payload')).toBe(JSON_TEXT);
+  ])('is read in %s', async (_, bytes) => {
+    expect(await read(bytes)).toBe(JSON_TEXT);
+  });
+
+  it('is read if it is shorter than a byte order mark', async () => {
+    expect(await read(Buffer.from('7'))).toBe('7');
   });
 
   it.each([
-    ['Windows-1252', Buffer.from(JSON_TEXT, 'latin1')],
-    ['UTF-16 without a byte order mark', Buffer.from('{"a":1}', 'utf16le')],
-  ])('is rejected in %s', (_, bytes) => {
-    expect(() => decodeText(bytes, 'payload')).toThrow('must be UTF-8');
+    ['is Windows-1252', Buffer.from(`\n${JSON_TEXT}`, 'latin1'), /must be UTF-8, but line 2 .*iconv -f WINDOWS-1252/],
+    ['is UTF-16 without a byte order mark', Buffer.from(JSON_TEXT, 'utf16le'), /must be UTF-8.*iconv -f UTF-16LE/],
+    ['has a replacement character', Buffer.from('"\ufffd"'), /write it as \\ufffd/],
+  ])('is rejected if it %s', async (_, bytes, message) => {
+    await expect(read(bytes)).rejects.toThrow(message);
   });
 });
 

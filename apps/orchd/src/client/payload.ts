@@ -1,5 +1,5 @@
 import { UsageError } from '../cli/command-error.js';
-import { decodeText } from '../cli/input.js';
+import { decode, REPLACEMENT_CHARACTER } from '../cli/input.js';
 import { warn } from '../cli/output.js';
 
 export const PAYLOAD_HELP = 'JSON, or - to read it from standard input';
@@ -15,19 +15,33 @@ const MAX_INPUT_MIB = 64;
 /** Reads the payload, or another JSON argument. Throws a `UsageError` for anything that would reach the handler with another value. */
 export async function readPayload(operand: string | undefined, name = 'payload'): Promise<unknown> {
   if (operand === undefined) return undefined;
-  return parsePayload(operand === '-' ? decodeText(await readInput(name), `${name}:`) : operand, name);
+  return parsePayload(operand === '-' ? await readText(process.stdin, name) : operand, name);
 }
 
-async function readInput(name: string): Promise<Buffer> {
-  const chunks: Buffer[] = [];
+/** Reads a whole stream of UTF-8, or of the UTF-16 with a byte order mark that Windows PowerShell writes. */
+export async function readText(input: AsyncIterable<Buffer>, name: string): Promise<string> {
+  let text = '';
+  for await (const part of decode(withinLimit(input, name))) text += part;
+  if (text.includes('\0')) throw new UsageError(`${name}: must be UTF-8, but contains NUL bytes. ${conversionAdvice('UTF-16LE')}`);
+  const invalidAt = text.indexOf(REPLACEMENT_CHARACTER);
+  if (invalidAt < 0) return text;
+  const line = text.slice(0, invalidAt).split('\n').length;
+  const advice = `${conversionAdvice('WINDOWS-1252')}. If you mean the character U+FFFD, write it as \\ufffd`;
+  throw new UsageError(`${name}: must be UTF-8, but line ${line} has a character that cannot be decoded. ${advice}`);
+}
+
+function conversionAdvice(encoding: string): string {
+  return `Convert the input from its encoding, for example with iconv -f ${encoding} -t UTF-8`;
+}
+
+async function* withinLimit(input: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
   let bytes = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+  for await (const chunk of input) {
     bytes += chunk.length;
     if (bytes > MAX_INPUT_MIB * 2 ** 20)
       throw new UsageError(`${name}: the input exceeds ${MAX_INPUT_MIB} MiB. To add one job per row, use orchd enqueue --file`);
-    chunks.push(chunk);
+    yield chunk;
   }
-  return Buffer.concat(chunks);
 }
 
 export async function parsePayload(text: string, name = 'payload', textAdvice = TEXT_ADVICE): Promise<unknown> {

@@ -1,10 +1,9 @@
 import { looksLikeData, ONE_COLUMN_ADVICE } from './csv-header.js';
-import { sampleRecords, trimmedValues, widthOf, type CsvRecord } from './csv-parser.js';
+import { sampleRecords } from './csv-parser.js';
+import { trimmedValues, widthOf, type CsvRecord } from './csv-record.js';
 import { LineError, warnAbout } from './text-lines.js';
 
 export const DELIMITERS: readonly string[] = [',', ';', '\t', '|'];
-/** Makes every line a single value, because a line that contains NUL is rejected before it is parsed. */
-export const NO_DELIMITER = '\0';
 
 /** What the first lines of a file look like if they are split at one delimiter. */
 interface Reading {

@@ -1,4 +1,4 @@
-import { hasValue, trimmedValues, type CsvRecord } from './csv-parser.js';
+import { hasValue, trimmedValues, type CsvRecord } from './csv-record.js';
 import { LineError, quote, warnAbout } from './text-lines.js';
 
 const KINDS = {

@@ -1,3 +1,5 @@
+import { CsvError, parse } from 'csv-parse/sync';
+import { hasValue, type Cell, type CsvRecord } from './csv-record.js';
 import { LineError, MAX_ROW_LENGTH } from './text-lines.js';
 
 /** A value such as `"Big" screen`, in which the quotes are part of the text. */
@@ -5,30 +7,13 @@ const STARTS_WITH_QUOTATION = /^"[^"]*[^"\\]"\s*[^"\s][^"]*$/;
 /** Exports write `="007"` to stop Excel from reading a string as a number. */
 const EXCEL_STRING = /^="([^"]*)"$/;
 
-export interface Cell {
-  readonly text: string;
-  readonly quoted: boolean;
-  /** Whether a space follows the delimiter before the cell. */
-  readonly spaced: boolean;
-}
-
-export interface CsvRecord {
-  readonly line: number;
-  readonly cells: readonly Cell[];
-  /** Only the last record of a file can lack a line break. */
-  readonly hasLineBreak: boolean;
-  readonly followsEmptyRow: boolean;
-}
-
 /**
- * Splits lines into records as RFC 4180 describes. It also accepts spaces around a quoted value, and quotes inside an unquoted value.
+ * Collects lines into records as RFC 4180 describes. It also accepts spaces around a quoted value, and quotes inside an unquoted value.
  * Any other stray quote is an error, because it usually means that a closing quote is missing and that several rows have merged.
  */
 export class CsvParser {
-  #cells: Cell[] = [];
-  /** The quoted cell whose closing quote has not been read yet. */
-  #open: { text: string; spaced: boolean } | undefined;
-  #length = 0;
+  /** The lines of a record whose closing quote has not been read yet. */
+  #open = '';
   #startLine: number;
   #wasEmpty = false;
 
@@ -42,74 +27,71 @@ export class CsvParser {
   /** Reads a line with its line break. Returns the record that the line completes, unless that record is blank. */
   read(line: string): CsvRecord | undefined {
     this.nextLine++;
-    this.#length += line.length;
-    if (this.#length > MAX_ROW_LENGTH)
+    const earlier = this.#open;
+    this.#open += line;
+    if (this.#open.length > MAX_ROW_LENGTH)
       throw new LineError(this.#startLine, 'starts a row of more than 8 MiB. A closing quote may be missing');
-    const end = line.length - (line.endsWith('\r\n') ? 2 : line.endsWith('\n') || line.endsWith('\r') ? 1 : 0);
-    for (let at = 0; at <= end; at++) {
-      at = this.#open ? this.#readQuoted(line, at, end) : this.#readCell(line, at, end);
-      if (this.#open) return undefined;
-    }
-    const record = { line: this.#startLine, cells: this.#cells, hasLineBreak: end < line.length, followsEmptyRow: this.#wasEmpty };
-    this.#cells = [];
-    this.#length = 0;
+    const content = line.replace(/\r?\n$|\r$/, '');
+    if (earlier !== '' && !this.#closesRecord(content)) return undefined;
+    const cells = this.#cellsOf(earlier + content);
+    if (!cells) return undefined;
+    const record = { line: this.#startLine, cells, hasLineBreak: content !== line, followsEmptyRow: this.#wasEmpty };
+    this.#open = '';
     this.#startLine = this.nextLine;
-    this.#wasEmpty = !record.cells.some(hasValue);
+    this.#wasEmpty = !cells.some(hasValue);
     return this.#wasEmpty ? undefined : record;
   }
 
   finish(): void {
-    if (this.#open) throw new LineError(this.#startLine, 'has a quote that is never closed');
+    if (this.#open !== '') throw new LineError(this.#startLine, 'has a quote that is never closed');
   }
 
-  /** Returns the position of the delimiter or line break after the cell. */
-  #readCell(line: string, start: number, end: number): number {
-    const stop = this.#nextDelimiter(line, start, end);
-    const text = line.slice(start, stop);
-    const content = text.trimStart();
-    const spaced = text.startsWith(' ');
-    if (content.startsWith('"') && !STARTS_WITH_QUOTATION.test(content)) {
-      this.#open = { text: '', spaced };
-      return this.#readQuoted(line, stop - content.length + 1, end);
-    }
-    const excelString = EXCEL_STRING.exec(content)?.[1];
-    this.#cells.push({ text: excelString ?? text, quoted: excelString !== undefined, spaced });
-    return stop;
+  /** Parses only the new line of a quoted value, because parsing the whole record after every line would take quadratic time. */
+  #closesRecord(line: string): boolean {
+    return line.includes('"') && parseValues(`"${line}`, this.delimiter) !== undefined;
   }
 
-  #readQuoted(line: string, start: number, end: number): number {
-    const open = this.#open!;
-    let quote = line.indexOf('"', start);
-    while (quote >= 0 && line[quote + 1] === '"') quote = line.indexOf('"', quote + 2);
-    open.text += line.slice(start, quote < 0 ? undefined : quote).replaceAll('""', '"');
-    if (quote < 0) return end;
-    const stop = this.#nextDelimiter(line, quote + 1, end);
-    if (line.slice(quote + 1, stop).trim() !== '') {
-      const advice = 'Put the whole value in quotes, and write a quote inside it as "". If that text is the next column, pass --delimiter';
-      throw new LineError(this.#startLine, `has text after a closing quote. ${advice}`);
-    }
-    this.#cells.push({ text: open.text, quoted: true, spaced: open.spaced });
-    this.#open = undefined;
-    return stop;
+  /** Returns undefined if a quote is still open. */
+  #cellsOf(text: string): Cell[] | undefined {
+    const pieces = text.split(this.delimiter);
+    if (!text.includes('"')) return pieces.map(unquotedCell);
+    // The library drops leading spaces and accepts broken quotes, so each value is compared with the pieces that it was written as.
+    let end = 0;
+    return parseValues(text, this.delimiter)?.map((value) => {
+      const start = end;
+      end += value.split(this.delimiter).length;
+      return this.#toCell(value, pieces.slice(start, end).join(this.delimiter));
+    });
   }
 
-  #nextDelimiter(line: string, start: number, end: number): number {
-    const position = line.indexOf(this.delimiter, start);
-    return position < 0 ? end : position;
+  #toCell(value: string, written: string): Cell {
+    const cell = unquotedCell(written);
+    const content = written.trim();
+    const excelString = EXCEL_STRING.exec(written.trimStart())?.[1];
+    if (excelString !== undefined) return { ...cell, text: excelString, quoted: true };
+    if (!content.startsWith('"')) return cell;
+    // If spaces follow the closing quote, the library leaves the quotes in the value.
+    const text = written.endsWith('"') ? value : value.trimEnd().slice(1, -1);
+    if (content === `"${text.replaceAll('"', '""')}"`) return { ...cell, text, quoted: true };
+    const mayBeMerged = written.includes(this.delimiter) || /[\r\n]/.test(written);
+    if (STARTS_WITH_QUOTATION.test(content) && !mayBeMerged) return cell;
+    const advice = 'Put the whole value in quotes, and write a quote inside it as "". If that text is the next column, pass --delimiter';
+    throw new LineError(this.#startLine, `has text after a closing quote. ${advice}`);
   }
 }
 
-export function hasValue(cell: Cell): boolean {
-  return cell.text.trim() !== '';
+/** Returns the values of one record, or undefined if a quote is still open at its end. */
+function parseValues(text: string, delimiter: string): string[] | undefined {
+  try {
+    return parse(text, { delimiter, record_delimiter: '\n', ltrim: true, relax_quotes: true })[0];
+  } catch (error) {
+    if (error instanceof CsvError && error.code === 'CSV_QUOTE_NOT_CLOSED') return undefined;
+    throw error;
+  }
 }
 
-/** Returns the number of columns, without the empty ones that spreadsheets add at the end. */
-export function widthOf({ cells }: CsvRecord): number {
-  return cells.findLastIndex(hasValue) + 1;
-}
-
-export function trimmedValues({ cells }: CsvRecord): string[] {
-  return cells.map(({ text }) => text.trim());
+function unquotedCell(text: string): Cell {
+  return { text, quoted: false, spaced: text.startsWith(' ') };
 }
 
 /** Returns the records of the first lines of a file, up to the first syntax error. */

@@ -1,5 +1,5 @@
 import { isRule, kindOf, looksLikeData, tableBelowTitle } from './csv-header.js';
-import { hasValue, trimmedValues, widthOf, type CsvRecord } from './csv-parser.js';
+import { hasValue, trimmedValues, widthOf, type CsvRecord } from './csv-record.js';
 import { LineError } from './text-lines.js';
 
 /** The table below the title of a report. */

@@ -3,9 +3,10 @@ import { UsageError } from '../../cli/command-error.js';
 import { checkSingleColumn, DELIMITERS, detectDelimiter } from './csv-delimiter.js';
 import { FooterDetector } from './csv-footer.js';
 import { checkHeader, columnNames, isRule, looksLikeData, ONE_COLUMN_ADVICE, renameAdvice } from './csv-header.js';
-import { CsvParser, hasValue, sampleRecords, type CsvRecord } from './csv-parser.js';
+import { CsvParser, sampleRecords } from './csv-parser.js';
+import { hasValue, type CsvRecord } from './csv-record.js';
 import { findTitledTable, rejectFooter, TOTAL } from './csv-report.js';
-import { LineError, lookAhead, quote, warnAbout, type Row } from './text-lines.js';
+import { checkDecoded, LineError, lookAhead, quote, warnAbout, type Row } from './text-lines.js';
 
 /** The delimiter and the header are judged by a sample of at most this size, before the first row is yielded. */
 const SAMPLE_LINES = 100;
@@ -48,8 +49,10 @@ export async function* csvRows(source: AsyncIterableIterator<string>, options: C
   }
   const parser = new CsvParser(delimiter, firstLine);
   let table = hasHeader ? undefined : new CsvTable(undefined, options);
+  let lineNumber = firstLine;
   try {
     for await (const line of lines) {
+      checkDecoded(line, lineNumber++);
       const record = parser.read(line);
       if (!record || (titled && record.line < titled.header.line)) continue;
       if (table) {
@@ -80,6 +83,7 @@ async function skipPreamble(
   for (let line = 1; ; line++) {
     const next = await source.next();
     if (next.done) break;
+    checkDecoded(next.value, line);
     const declared = SEP_LINE.exec(next.value)?.[1];
     delimiter ??= declared;
     if (line >= (headerLine ?? 1) && declared === undefined && !EMPTY_ROW.test(next.value)) {

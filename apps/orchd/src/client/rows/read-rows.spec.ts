@@ -1,6 +1,6 @@
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { NO_DELIMITER } from './csv-delimiter.js';
+import { NO_DELIMITER } from './csv-record.js';
 import { readRows, type RowOptions } from './read-rows.js';
 import type { Row } from './text-lines.js';
 
@@ -33,13 +33,67 @@ it.each([
   ['UTF-8 with a byte order mark', `\ufeff${CSV}`],
   ['UTF-16LE', utf16(`\ufeff${CSV}`)],
   ['UTF-16BE', utf16(`\ufeff${CSV}`).swap16()],
-  ['UTF-16 without a byte order mark', utf16(CSV)],
-  ['Windows-1252', Buffer.from(CSV.replace('€', '\x80'), 'latin1')],
+  ['files with byte order marks that were concatenated', '\ufeffname;price\r\n\ufeffZoë;1,50 €\r\n'],
   ['a sep= line', '\ufeffsep=:\r\nname:price\r\nZoë:1,50 €'],
   ['tabs, CR and empty rows and columns', '\rname\tprice\t\r\t\t\rZoë\t1,50 €\t\r\x1a'],
   ['JSON Lines in UTF-16', utf16('\ufeff{"name":"Zoë","price":"1,50 €"}\r\n\r\n')],
 ])('reads %s', async (_, input) => {
   expect(await read(input)).toEqual({ rows: [{ line: expect.any(Number), value: { name: 'Zoë', price: '1,50 €' } }] });
+});
+
+describe('an encoding', () => {
+  const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+  it.each([
+    ['windows-1252', 'Zo\xeb \x80', 'Zoë €'],
+    ['windows-1250', '\xa3\xf3d\x9f', 'Łódź'],
+    ['windows-1251', '\xce\xeb\xfc\xe3\xe0', 'Ольга'],
+    ['shift_jis', '\x83\x7c\x83\x60', 'ポチ'],
+  ])('is not guessed for %s, which stops at its first line that is not UTF-8', async (encoding, written, name) => {
+    const ann = { line: 2, value: { name: 'Ann' } };
+    for (const text of [`name\nAnn\n${written}\n`, `\n{"name":"Ann"}\n{"name":"${written}"}`]) {
+      const stopped = { rows: [ann], error: expect.stringMatching(/^line 3: .*--encoding windows-1252.*1250.*1251/) };
+      expect(await read(bytesOf(text), {}, 1000)).toEqual(stopped);
+      expect(await read(bytesOf(text), { encoding: 'utf-8' })).toEqual(stopped);
+      expect(await read(bytesOf(text), { encoding })).toEqual({ rows: [ann, { line: 3, value: { name } }] });
+    }
+    expect(warnings).toEqual([]);
+  });
+
+  it.each([
+    ['utf-16le', utf16(CSV)],
+    ['utf-16be', utf16(CSV).swap16()],
+  ])('must be passed for %s without a byte order mark', async (encoding, bytes) => {
+    expect(await read(bytes)).toEqual({ rows: [], error: expect.stringMatching(`^line 1: .*--encoding.* ${encoding}`) });
+    expect(await read(bytes, { encoding })).toEqual(await read(CSV));
+  });
+
+  it.each([
+    ['a replacement character', 'a\nx\n\ufffd\n'],
+    ['a character that is cut off', bytesOf('a\nx\n\xc3')],
+    ['half a surrogate pair', utf16('\ufeffa\nx\n\ud83d\n')],
+    ['an invalid byte on a later line of a value', bytesOf('a\n"x\n\xe9"\n')],
+  ])('is reported at the line of %s', async (_, input) => {
+    expect((await read(input)).error).toMatch(/^line 3: has a character that cannot be decoded/);
+  });
+
+  it('is reported for a line that --header-line skips', async () => {
+    expect((await read(bytesOf('M\xe4rz\na\nx\n'), { headerLine: 2 })).error).toMatch(/^line 1: .*--encoding/);
+  });
+
+  it('does not turn the lines of a title into rows if it is wrong', async () => {
+    const input = bytesOf('Report:,Sales\nBy:,Ann\nshop,day,sales\nK\xf6ln,2025-05-01,7\nBonn,2025-05-02,8\n');
+    expect(await read(input)).toEqual({ rows: [], error: expect.stringMatching(/^line 4: .*--encoding/) });
+  });
+
+  it('is taken from a byte order mark rather than from --encoding, and never from markup', async () => {
+    expect(await read(`\ufeff${CSV}`, { encoding: 'windows-1251' })).toEqual(await read(CSV));
+    expect((await read('<meta charset=koi8-r>\nZoë\n', { headerLine: 1, columns: ['a'] })).rows[0]!.value).toEqual({ a: 'Zoë' });
+  });
+
+  it('must have a known name', async () => {
+    expect(await read(CSV, { encoding: 'ansi' })).toEqual({ rows: [], error: expect.stringContaining('--encoding must be a name') });
+  });
 });
 
 it.each([
@@ -48,6 +102,9 @@ it.each([
   ['a,b\n1,2\n"3,4\n5,6\n', 1, 'line 3: has a quote that is never closed'],
   ['a,b\n1,2\n"3,4\n"5",6\n', 1, 'line 3: has text after a closing quote'],
   ['a,b\n1,2\n"3\\" disk, red",4\n', 1, 'line 3: has text after a closing quote'],
+  ['a,b\n1,2\n3,"Ann\n4,Bo\n5,"Cy\n', 1, 'line 3: has text after a closing quote'],
+  ['a\nx\n"Ann\nBo "Cy\n', 1, 'line 3: has text after a closing quote'],
+  ['a,b\n1,2\n"Ann,"Oslo\n', 1, 'line 3: has text after a closing quote'],
   ['a,b\n1,2\n3;4\n', 1, 'line 3: seems to have ";" as its delimiter'],
   ['a,b\nx,y\n(1 row)\n', 1, 'line 3: "(1 row)" looks like a note'],
   ['a,b\n1,2\nExported by Ann\n', 1, 'line 3: "Exported by Ann" looks like a note'],
@@ -55,14 +112,14 @@ it.each([
   ['a,b,c\nx,100,EUR\ny,12', 1, 'line 3: seems to be cut off'],
   ['a,b,c\r\n"x\r\ny","12"', 0, 'line 2: seems to be cut off'],
   ['| a | b |\n| x | 100 |\n| y | 12', 1, 'line 3: seems to be cut off'],
-  [Buffer.from('a,b\n\xc3\xa9,1\n\xe9,2\n', 'latin1'), 1, 'line 3: has a different encoding'],
+  [Buffer.from('a,b\n\xc3\xa9,1\n\xe9,2\n', 'latin1'), 1, 'line 3: has a character that cannot be decoded'],
   ['Orders\na;b\n1;2\n', 0, 'line 1: looks like a title'],
   ['a,a\n1,2\n', 0, 'line 1: the header has two columns'],
   ['a,b;c\n', 0, 'line 1: the delimiter could be'],
   ['{"a":1}\n\n{"a":\n', 1, 'line 3: '],
   ['{"id":12345678901234567890}', 0, 'line 1: the number'],
   ['[{"a":1}]', 0, 'line 1: starts a JSON array'],
-  [Buffer.from('{"a":"\xc3\xa9"}\n{"a":"\xe9"}\n', 'latin1'), 1, 'line 2: has a different encoding'],
+  [Buffer.from('{"a":"\xc3\xa9"}\n{"a":"\xe9"}\n', 'latin1'), 1, 'line 2: has a character that cannot be decoded'],
   ['PK\x03\x04\x14\0\0\0', 0, 'line 1: is not text'],
 ])('yields the rows of %j before the bad one, and reports its line', async (input, good, message) => {
   const { rows, error } = await read(input, {}, 1000);
@@ -90,6 +147,8 @@ it.each<[string, string, object, Options?]>([
   ['spaces after commas', 'name, email\nAnn , "ann@example.org" \n', ANN],
   ['spaces after the commas of a row only', 'name,email\nAnn, ann@example.org\n', ANN],
   ['spaces inside quotes', 'a, b\n" x", " y "\n', { a: ' x', b: ' y ' }],
+  ['spaces around a value with quotes and a delimiter', 'a,b\n\u00a0"x,""y""" ,"" \n', { a: 'x,"y"', b: '' }],
+  ['spaces that are to be kept next to a quoted value', 'a,b\n"x",\u3000y \n', { a: 'x', b: '\u3000y ' }, { spaces: 'keep' }],
   ['spaces that are to be kept', 'a, b\nx, y\n', { a: 'x', b: ' y' }, { spaces: 'keep' }],
   ['the index of pandas', ',name,email\n0,Ann,ann@example.org\n', ANN],
   ['the numbered columns of pandas', ',0,1\n0,5,6\n', { 0: '5', 1: '6' }],
@@ -260,6 +319,13 @@ it('yields rows before the stream ends, and stops reading after an unclosed quot
   expect((await first('a,b\n', '1,2\n')).value).toEqual({ line: 2, value: { a: '1', b: '2' } });
   await expect(first('a,b\n"', `${'x'.repeat(2 ** 16)}\n`)).rejects.toThrow('line 2: starts a row of more than 8 MiB');
   await expect(first('a,b\n', 'x'.repeat(2 ** 16))).rejects.toThrow('line 2: is longer than 8 MiB');
+});
+
+it('closes its input at a bad row, without waiting for more of it', async () => {
+  const input = new PassThrough();
+  input.write('{"a":}\n');
+  await expect(readRows(input, { file: '-' }).next()).rejects.toThrow('line 1: ');
+  expect(input.destroyed).toBe(true);
 });
 
 describe.each([7, Number(process.env.ORCHD_TEST_SEED ?? 1)])('with seed %d', (seed) => {

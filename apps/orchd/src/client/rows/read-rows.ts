@@ -2,7 +2,7 @@ import { extname } from 'node:path';
 import { UsageError } from '../../cli/command-error.js';
 import { parsePayload } from '../payload.js';
 import { csvRows, type CsvOptions } from './csv-rows.js';
-import { LineError, lookAhead, textLines, type Row } from './text-lines.js';
+import { checkDecoded, LineError, lookAhead, textLines, type Row } from './text-lines.js';
 
 const FORMATS: Readonly<Record<string, string>> = { '.csv': 'csv', '.tsv': 'csv', '.jsonl': 'jsonl', '.ndjson': 'jsonl' };
 const CSV_FLAGS = { delimiter: '--delimiter', headerLine: '--header-line', columns: '--columns', spaces: '--spaces' } as const;
@@ -22,7 +22,7 @@ export async function* readRows(chunks: AsyncIterable<Buffer>, options: RowOptio
   if (csvFlag !== undefined) throw new UsageError(`${csvFlag} applies only to CSV`);
   let line = 0;
   for await (const text of lines) {
-    line++;
+    checkDecoded(text, ++line);
     if (text.trim() !== '') yield { line, value: await parseLine(text, line) };
   }
 }
