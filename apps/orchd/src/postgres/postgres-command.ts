@@ -8,7 +8,8 @@ import { shadowedVariables } from '../config/shadowed-variables.js';
 const HELP = `
 Other processes can keep running, and an interrupted migration can be repeated.
 The service does the same when it starts, so you need this command only if the
-service's role may not change the schema.
+service's role may not change the schema. In that case, run it before each
+upgrade, because the service fails to start on a schema that is out of date.
 
 Exit codes:
   0   the schema is up to date

@@ -52,7 +52,7 @@ export async function recordStart(storage: StorageAdapter, job: JobRecord): Prom
     if (storage.capabilities.steps) await storage.save(job, RESERVED.started, '');
     return true;
   } catch (error) {
-    // A storage that can never save the value, such as a schema that has not been upgraded, must not keep the job from running.
+    // A storage that can never save the value must not keep the job from running.
     return !isTransient(error) && !hasCode(error, 'lease_lost');
   }
 }

@@ -1,5 +1,5 @@
 import { BUILT_IN_CAPABILITIES } from '../../contract/capabilities.js';
-import { hasCode, isExtendedSchedule, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
+import { hasCode, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
 import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSignalQuery, ClaimRequest } from '../../contract/index.js';
 import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
 import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery } from '../../contract/index.js';
@@ -40,7 +40,7 @@ import { ServerWatch } from './delivery/server-watch.js';
 import { signalCall, SignalCalls, wasStored } from './delivery/signal-calls.js';
 import { ApplicationTransaction } from './enqueue/application-transaction.js';
 import { EnqueueCalls } from './enqueue/enqueue-calls.js';
-import { importJobs, needOfMoved } from './enqueue/import-calls.js';
+import { importJobs } from './enqueue/import-calls.js';
 import { GroupCalls } from './management/group-calls.js';
 import { JobChanges } from './management/job-changes.js';
 import { JobCounter } from './management/job-counter.js';
@@ -52,11 +52,7 @@ import { ScheduleCalls } from './management/schedule-calls.js';
 import { SharedReads } from './management/shared-reads.js';
 import { Bookmarks } from './old-snapshots/bookmarks.js';
 import { checkPostgresOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
-import { RECORD_TABLE } from './schema/additions.sql.js';
-import { needOf } from './schema/composed-rows.js';
 import { openSchema, type OpenedServer } from './schema/open-schema.js';
-import { SchemaState, type Need } from './schema/schema-state.js';
-import { CLEAN_UP_VERSION } from './schema/schema.sql.js';
 import { ServerExport } from '../../moving/server-export.js';
 import { PostgresExport } from './moving/postgres-export.js';
 
@@ -68,8 +64,8 @@ const RETRY_OPEN_MS = 250;
  * Stores jobs in a PostgreSQL table that any number of processes can share. Each state transition is one statement. Short statements are
  * in the file that runs them, and long ones in a `.sql.ts` file next to it. The guarantees are described in `docs/storages/postgres.md`.
  *
- * `open()` waits for an unreachable server until `close()` is called. It rejects with `storage_unavailable` if the server is unsupported or
- * rejects the login.
+ * `open()` waits for an unreachable server and for an upgrade of the schema until `close()` is called. It rejects with
+ * `storage_unavailable` if the server is unsupported or rejects the login, or if the schema needs an upgrade that the user may not perform.
  */
 export class PostgresStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
@@ -80,7 +76,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #canListen = false;
   /** Resolves when `#canListen` is final. Behind a pooler that takes several round trips, for which an enqueue need not wait. */
   #poolerCheck = Promise.resolve();
-  readonly #schema: SchemaState;
+  #stopOpening = new AbortController();
   readonly #watch: ServerWatch;
   readonly #outage: OutageGate;
   /** The jobs that this process holds, by id. Cancellations are only emitted for these leases. */
@@ -113,11 +109,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#clock = options.clock ?? realClock;
     this.#options = checkPostgresOptions(options);
     this.#warn = options.warn ?? (() => undefined);
-    this.#schema = new SchemaState(this.#options, this.#warn);
     const onFailure = (): void => this.#outage.leases.interrupted();
     this.#watch = new ServerWatch(this.#clock, this.#warn, onFailure, (probe) => {
-      this.#schema.observe(probe);
-      void this.#schema.retryRaise(this.#connections.run);
       // This covers hints whose writer has died, and those that no claim has found.
       if (probe.hint_age !== null) void this.#reconciler.reconcile();
     });
@@ -146,19 +139,24 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.lifecycle === 'open' ? this.#deliveries.nextLeaseExpiryMs : 0;
   }
 
+  /** Closes the storage. If `open()` is still waiting for the server or for an upgrade, it rejects. */
+  override close(): Promise<void> {
+    this.#stopOpening.abort();
+    return super.close();
+  }
+
   protected override async doOpen(): Promise<void> {
-    const server = await openServer(this.#options, this.#watch, this.#warn, () => this.isClosing);
+    if (!this.isClosing) this.#stopOpening = new AbortController();
+    const server = await openServer(this.#options, this.#watch, this.#warn, this.#stopOpening.signal);
     const { client, facts, ownsSession } = server;
     const durability = this.#options.durability === 'auto' ? durabilityOf(facts) : this.#options.durability;
-    await this.#schema.open(server);
-    this.#capabilities = { ...CAPABILITIES, durability, records: this.#schema.has(RECORD_TABLE) };
+    this.#capabilities = { ...CAPABILITIES, durability };
     this.#connections = new PostgresConnections({
       ...this.#options,
       // PGlite interleaves the messages of its clients until a transaction has started, so BEGIN has to arrive as one message.
       pipeline: this.#options.pipeline && !facts.is_pglite,
       first: client && { client, ownsSession },
       outage: this.#outage,
-      schemaVersion: () => this.#schema.version,
       onCall: this.#watch.onCall,
       onWritten: this.#watch.onWritten,
     });
@@ -189,7 +187,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       wasInUse: this.#watch.wasInUse,
       onReconnect: () => this.#pending.wakeAll(),
     });
-    this.#broadcaster = new Broadcaster(run, this.#notifier, this.#schema.name);
+    this.#broadcaster = new Broadcaster(run, this.#notifier, this.#options.schema);
     // The first write locks the epochs. Behind a pooler, only a probe releases that lock without a second round trip.
     await this.#watch.start(this.#connections, bookmarks, !(ownsSession && server.isQuiet));
     await this.#reconciler.idle();
@@ -229,19 +227,16 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#records.close();
     await this.#outage.close();
     const batching = [this.#enqueuer, this.#deliveries, this.#saved, this.#changes, this.#reads, this.#broadcaster];
-    await Promise.all([...batching.map((calls) => calls.idle()), this.#notifier!.stop(), this.#schema.close()]);
+    await Promise.all([...batching.map((calls) => calls.idle()), this.#notifier!.stop()]);
     await this.#reconciler.idle();
     await this.#connections.close();
     this.#leases.clear();
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
-    const need = needOf(jobs);
-    const prepare = (): Promise<void> => this.#prepareFor(need, transaction);
-    if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
+    if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#options.schema).enqueue(jobs))];
     const enqueuer = this.#enqueuer;
-    const send = (call = jobs): Promise<readonly EnqueueOutcome[]> =>
-      need === undefined ? enqueuer.enqueue(call) : prepare().then(() => enqueuer.enqueue(call));
+    const send = (call = jobs): Promise<readonly EnqueueOutcome[]> => enqueuer.enqueue(call);
     const batch = enqueuer.batcherOf(jobs);
     try {
       // The primary key detects a repeated id, so generated ids need no lookup.
@@ -255,11 +250,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
     return this.call(async () => {
-      const need = needOfMoved(jobs);
-      await this.#prepareFor(need);
-      if (jobs.some(({ cleanUp }) => cleanUp)) await this.#schema.recordUse(CLEAN_UP_VERSION, this.#connections.run);
       const outcomes = await importJobs(this.#connections.run, jobs, epochFloor);
-      if (need !== undefined) await this.#reconciler.reconcile();
+      await this.#reconciler.reconcile();
       this.#pruner.reset();
       return outcomes;
     });
@@ -267,25 +259,15 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
     return this.call(async () => {
-      if (holds.length > 0) await this.#prepareFor(['groupHolds', 3]).then(() => this.#groups.import(holds));
+      if (holds.length > 0) await this.#groups.import(holds);
     });
   }
 
   protected override async doExportAll(): Promise<StorageExport> {
-    await this.#schema.require(['from', 3], this.#connections.run);
     const source = new PostgresExport(this.#options, this.#connections.run, await this.doWallTime());
     await source.drainHints(this.#reconciler.reconcile);
     const jobs = new ServerExport(this, source, (id, query) => this.doSignals(id, query));
     return { jobs, epochFloor: await source.epochFloor(), groupHolds: source.groupHolds(), records: source.records() };
-  }
-
-  async #prepareFor(need: Need | undefined, transaction?: Transaction): Promise<void> {
-    if (need !== undefined) await this.#schema.prepareFor(need, this.#connections.run, transaction !== undefined);
-  }
-
-  /** Resolves with `otherwise` if the schema is older than `version`, and therefore cannot contain what `read` looks for. */
-  #readSince<T>(version: number, read: () => Promise<T>, otherwise: T): Promise<T> {
-    return this.#outage.read(async () => ((await this.#schema.hasVersion(version, this.#connections.run)) ? read() : otherwise));
   }
 
   protected override doReadyDueJobs(): Promise<void> {
@@ -295,7 +277,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     if (this.#listening === 'done') return this.#pending.claim(request);
     this.#listening ??= this.#poolerCheck.then(() =>
-      this.#notifier!.listen(`${this.#schema.name}.jobs`, (payload) => this.#onNotification(payload)),
+      this.#notifier!.listen(`${this.#options.schema}.jobs`, (payload) => this.#onNotification(payload)),
     );
     return this.#listening.then(() => {
       this.#listening = 'done';
@@ -319,14 +301,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#ack(lease, result, transaction, false, broadcast);
   }
 
-  protected override async doAckAndRemove(
+  protected override doAckAndRemove(
     lease: Lease,
     result: string | null,
     transaction?: Transaction,
     broadcast?: AckBroadcast,
   ): Promise<void> {
-    const prepare = (): Promise<void> => this.#schema.prepareForRemoval(this.#connections.run, transaction !== undefined);
-    await (transaction === undefined ? this.#outage.urgently(prepare) : prepare());
     return this.#ack(lease, result, transaction, true, broadcast);
   }
 
@@ -338,7 +318,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     broadcast?: AckBroadcast,
   ): Promise<void> {
     if (transaction !== undefined) {
-      const isHeld = await new ApplicationTransaction(transaction, this.#schema).ack(lease, result, remove);
+      const isHeld = await new ApplicationTransaction(transaction, this.#options.schema).ack(lease, result, remove);
       // The row lock now blocks cancellations. After a rollback, the next renewal reports them instead.
       this.#leaseEnded(lease);
       if (isHeld) return;
@@ -356,8 +336,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#settle(failure(lease, error, disposition));
   }
 
-  protected override async doNackAndRemove(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
-    await this.#outage.urgently(() => this.#schema.prepareForRemoval(this.#connections.run));
+  protected override doNackAndRemove(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
     return this.#settle({ ...failure(lease, error, disposition), remove: true });
   }
 
@@ -365,18 +344,16 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#settle({ lease, verb: 'release', delayMs: inMs, sameCall: [inMs] });
   }
 
-  protected override async doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
-    await this.#outage.urgently(() => this.#prepareFor(['forChildren', 2]));
+  protected override doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
     return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, waits: 'children', sameCall: [timeoutMs, 'children'] });
   }
 
-  protected override async doWaitForSignal(lease: Lease, forSignal: SignalWait, timeoutMs: number): Promise<void> {
-    await this.#outage.urgently(() => this.#prepareFor(['forSignal', 3]));
+  protected override doWaitForSignal(lease: Lease, forSignal: SignalWait, timeoutMs: number): Promise<void> {
     return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forSignal, sameCall: [timeoutMs, forSignal.name, forSignal.seen] });
   }
 
   protected override async doHoldGroup(lease: Lease, forMs: number): Promise<void> {
-    const isHeld = await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]).then(() => this.#groups.holdGroupOf(lease, forMs)));
+    const isHeld = await this.#outage.urgently(() => this.#groups.holdGroupOf(lease, forMs));
     // A delay would replace the job's run time, which shows how long its group has been waiting.
     return this.#settle({ lease, verb: 'release', delayMs: isHeld ? 0 : forMs, waits: 'hold', sameCall: [forMs, 'hold'] });
   }
@@ -415,50 +392,41 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {
-    return this.#readSince(2, () => this.#operator.getByKey(type, key), null);
+    return this.#outage.read(() => this.#operator.getByKey(type, key));
   }
 
   protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction, note?: string): Promise<void> {
     const step = stepRow(lease, name, text, note);
-    const prepare = (): Promise<void> => this.#prepareFor(['name', 2], transaction);
     const saving =
       transaction === undefined
-        ? this.#outage.urgently(() => prepare().then(() => this.#saved.save(step)))
-        : new ApplicationTransaction(transaction, this.#schema).save(step, prepare);
+        ? this.#outage.urgently(() => this.#saved.save(step))
+        : new ApplicationTransaction(transaction, this.#options.schema).save(step);
     if (!(await saving)) throw leaseLost(lease);
   }
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
-    return this.#readSince(2, () => this.#saved.list(id, query), { values: [], nextCursor: null });
+    return this.#outage.read(() => this.#saved.list(id, query));
   }
 
   protected override async doSignal(id: string, signal: NewSignal, transaction?: Transaction): Promise<boolean> {
     const call = signalCall(id, signal);
-    const prepare = (): Promise<void> => this.#schema.require(['name', 3], this.#connections.run);
     const sending =
       transaction === undefined
-        ? this.#outage.inOrder(() => prepare().then(() => this.#signals.send(call)))
-        : new ApplicationTransaction(transaction, this.#schema).signal(call, prepare);
-    const isStored = wasStored(id, await sending);
-    // A rejected signal is not a first use. This can follow the write, because older processes ignore a signal that no job waits for.
-    if (isStored) await this.#schema.recordUse(3, this.#connections.run);
-    return isStored;
+        ? this.#outage.inOrder(() => this.#signals.send(call))
+        : new ApplicationTransaction(transaction, this.#options.schema).signal(call);
+    return wasStored(id, await sending);
   }
 
   protected override doBareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
-    return this.#readSince(2, () => this.#saved.bareJobs(candidates), []);
+    return this.#outage.read(() => this.#saved.bareJobs(candidates));
   }
 
   protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
-    return this.#readSince(3, () => this.#signals.list(id, query), []);
+    return this.#outage.read(() => this.#signals.list(id, query));
   }
 
   protected override doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
-    return this.#outage.inOrder(async () => {
-      // Resuming stores nothing, so it does not count as a first use.
-      if (forMs !== null) await this.#prepareFor(['key', 3]);
-      if (await this.#schema.hasVersion(3, this.#connections.run)) await this.#groups.pause(queue, key, forMs);
-    });
+    return this.#outage.inOrder(() => this.#groups.pause(queue, key, forMs));
   }
 
   protected override doRefund(lease: Lease, claimedWithRate: boolean): Promise<void> {
@@ -466,7 +434,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
-    return this.#readSince(2, () => this.#groups.list(queue, limit, key), { groups: [], isPartial: false });
+    return this.#outage.read(() => this.#groups.list(queue, limit, key));
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -514,13 +482,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doPauseFor(queue: string, forMs: number): Promise<void> {
-    return this.#outage.inOrder(() => this.#prepareFor(['forMs', 2]).then(() => this.#operator.pause(queue, forMs)));
+    return this.#outage.inOrder(() => this.#operator.pause(queue, forMs));
   }
 
   protected override async doCancel(id: string, force = false, dead = false, states?: readonly JobState[]): Promise<JobRecord> {
     const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force, dead, states));
-    // This can follow the write, because an older process cannot claim the job.
-    if (job.cleanUp !== undefined) await this.#schema.recordUse(CLEAN_UP_VERSION, this.#connections.run);
     this.emit({ type: 'ended', id });
     return job;
   }
@@ -558,18 +524,14 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
-    return this.#outage.inOrder(async () => {
-      if (isExtendedSchedule(change)) await this.#prepareFor(['schedule', 2]);
-      return this.#schedules.change(change);
-    });
+    return this.#outage.inOrder(() => this.#schedules.change(change));
   }
 
   protected override doListRecords(kind: string, query: Required<RecordQuery>): Promise<SharedRecord[]> {
-    return this.#schema.has(RECORD_TABLE) ? this.#records.list(kind, query) : super.doListRecords(kind, query);
+    return this.#records.list(kind, query);
   }
 
   protected override doChangeRecord(change: RecordChange): Promise<boolean> {
-    if (!this.#schema.has(RECORD_TABLE)) return super.doChangeRecord(change);
     return this.#outage.ifDurable(change, () => this.#records.change(change));
   }
 
@@ -588,17 +550,18 @@ export function postgres(options: PostgresStorageOptions = {}): PostgresStorageA
 }
 
 /** Waits for an unreachable server until the storage is closed, and prepares the schema. */
-async function openServer(options: CheckedOptions, watch: ServerWatch, warn: Warn, isClosing: () => boolean): Promise<OpenedServer> {
+async function openServer(options: CheckedOptions, watch: ServerWatch, warn: Warn, signal: AbortSignal): Promise<OpenedServer> {
   for (const message of unusedParameterWarnings(options.url)) warn(message, {});
+  const onStart = (reason: string): void => watch.failed(reason, { isOpening: true });
   for (;;) {
     try {
-      return await openSchema(options);
+      return await openSchema(options, { onStart, signal });
     } catch (error) {
-      if (!isTransient(error) || isClosing()) throw error;
+      if (!isTransient(error) || signal.aborted) throw error;
       watch.failed(error, { isOpening: true });
     }
     // Unlike the clock's timers, this one keeps the process alive while it waits.
     await sleep(RETRY_OPEN_MS);
-    if (isClosing()) throw new OrchdError('storage_unavailable', 'the storage was closed while it was waiting for PostgreSQL');
+    if (signal.aborted) throw new OrchdError('storage_unavailable', 'the storage was closed while it was waiting for PostgreSQL');
   }
 }

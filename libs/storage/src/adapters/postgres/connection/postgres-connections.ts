@@ -9,7 +9,7 @@ import type { Database } from '../postgres-options.js';
 import { connectionError, isIdleTimeout, isNetworkFailure, isOutage, isReadOnly, isRejection, isUnsent } from './server-errors.js';
 import { isDenied, isRejectedLogin, isWorthRetrying, statementError } from './server-errors.js';
 import { COMMIT_LOCALLY, FREE_PLANS, raiseTick, SESSION_SETTINGS, TRANSACTION_SETTINGS } from './session.sql.js';
-import { forVersion, inSchema, type Lane, type Statement } from './statement.sql.js';
+import { inSchema, type Lane, type Statement } from './statement.sql.js';
 import { missedDeadline, WriteDeadline, type ServerReading } from './write-deadline.js';
 
 export interface ConnectionOptions extends Database {
@@ -19,7 +19,6 @@ export interface ConnectionOptions extends Database {
   /** The connection that has checked the server. If it owns its session, it already has the settings. The pool takes it over. */
   readonly first?: Pick<Connection, 'client' | 'ownsSession'>;
   readonly outage: Pick<OutageGate, 'blockedBy' | 'lost'>;
-  readonly schemaVersion: () => number;
   /** Called when a statement or a transaction starts. */
   readonly onCall: () => void;
   /** Called when a call in the worker or write lane has succeeded. */
@@ -45,9 +44,8 @@ interface Connection {
   close(): Promise<void>;
 }
 
-/** The two forms of a statement, for one version of the schema. */
+/** The two forms of a statement. */
 interface Queries {
-  readonly version: number;
   readonly ownSession: pg.QueryConfig;
   readonly sharedSession: pg.QueryConfig;
 }
@@ -263,13 +261,10 @@ export class PostgresConnections {
   }
 
   #queriesFor(statement: Statement): Queries {
-    const version = this.options.schemaVersion();
     let queries = this.#queries.get(statement);
-    if (queries?.version !== version) {
-      const text = inSchema(forVersion(version, statement.text), this.options.schema);
-      // A connection outlives an upgrade, so the versions of a statement need different names.
-      const ownSession = { name: statement.name?.concat(`_v${version}`), text };
-      queries = { version, ownSession, sharedSession: { text } };
+    if (queries === undefined) {
+      const text = inSchema(statement.text, this.options.schema);
+      queries = { ownSession: { name: statement.name, text }, sharedSession: { text } };
       this.#queries.set(statement, queries);
     }
     return queries;

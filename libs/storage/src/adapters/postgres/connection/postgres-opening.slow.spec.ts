@@ -161,7 +161,7 @@ describePostgres('opening a PostgreSQL storage', () => {
     expect(warnings).toEqual(['waiting for PostgreSQL']);
   });
 
-  it('leaves an older schema alone if its user may not change it, and reports who can', async () => {
+  it('leaves an empty schema alone if its user may not change it, and reports who can', async () => {
     await server.do('CREATE SCHEMA old; GRANT USAGE ON SCHEMA old TO narrow');
     const message = await openingError(server.url('narrow'), 'old');
     expect(message).toContain(`version 0, this orchd needs ${SCHEMA_VERSION}, and the user narrow may not change it`);

@@ -43,22 +43,6 @@ export function inSchema(text: string, schema: string): string {
   return text.replaceAll('orchd.', `${schema}.`);
 }
 
-/** Tags SQL that needs version 2 of the schema. {@link forVersion} replaces it with `otherwise`. Tags of the same version cannot be nested. */
-export function sinceVersion2(sql: string, otherwise = ''): string {
-  return `/*v2*/${sql}/*v1 ${otherwise}*/`;
-}
-
-/** Like {@link sinceVersion2}, for version 3. */
-export function sinceVersion3(sql: string, otherwise = ''): string {
-  return `/*v3*/${sql}/*v2 ${otherwise}*/`;
-}
-
-/** Adapts a statement to a schema that has not been upgraded. */
-export function forVersion(version: number, text: string): string {
-  const adapted = version < 3 ? text.replaceAll(/\/\*v3\*\/.*?\/\*v2 (.*?)\*\//gs, '$1') : text;
-  return version < 2 ? adapted.replaceAll(/\/\*v2\*\/.*?\/\*v1 (.*?)\*\//gs, '$1') : adapted;
-}
-
 /**
  * A join condition that forces one index lookup of `column` for each `value`. With a plain `=`, a plan that is made while the table is nearly
  * empty reads the whole index, and keeps doing so after the table has grown.
@@ -90,7 +74,7 @@ export function holdingLease(id: string, epoch: string): string {
 }
 
 /** Whether the row `paused` is still in effect (R31). */
-export const PAUSE_LASTS = sinceVersion2(`(paused.until IS NULL OR paused.until > ${NOW})`, 'true');
+export const PAUSE_LASTS = `(paused.until IS NULL OR paused.until > ${NOW})`;
 
 /**
  * An output column for statements that report an earlier write as successful. That write may be visible although its commit never reached the

@@ -9,8 +9,6 @@ import {
   PAUSE_LASTS,
   prepare,
   prepareWithDeadline,
-  sinceVersion2,
-  sinceVersion3,
   untilFull,
   type Statement,
 } from '../connection/statement.sql.js';
@@ -137,7 +135,7 @@ function claim(pick: string, columns = ''): ClaimText {
 WITH RECURSIVE due AS MATERIALIZED (
   SELECT ${nextRunAt('$7')} - ${NOW} AS until_due,
     ${hasUnattendedHint('$8')} AS has_hints,
-    ${sinceVersion2(`(SELECT until - ${NOW} FROM orchd.paused WHERE queue = $1 AND until > ${NOW})`, 'NULL')} AS until_resumed
+    (SELECT until - ${NOW} FROM orchd.paused WHERE queue = $1 AND until > ${NOW}) AS until_resumed
 ),
 allowed AS MATERIALIZED (
   SELECT until_due FROM due
@@ -241,7 +239,7 @@ made_ready AS (
 ${notifyWaiting(`made_ready WHERE state = 'ready'`)}
 SELECT bool_or(is_composed) AS is_composed, count(*) = ${LIMITS.promote} AS is_full,
   array_agg(DISTINCT queue) FILTER (WHERE state = 'ready') AS queues, ${NOTIFIED}
-FROM made_ready${sinceVersion3(` UNION ALL SELECT orchd.wake_groups(${bookmark}, ${LIMITS.promote}), false, NULL, 0`)}`,
+FROM made_ready UNION ALL SELECT orchd.wake_groups(${bookmark}, ${LIMITS.promote}), false, NULL, 0`,
 });
 
 /** Returns `until_due` and `has_hints` as {@link CLAIM} does. $1 and $2 are the bookmarks of delayed jobs and hints. */

@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
 import type { ClaimRequest, JobRecord, NewJob } from '../../../contract/index.js';
@@ -20,10 +18,7 @@ CREATE FUNCTION ${schema}.record_change() RETURNS trigger LANGUAGE plpgsql AS $$
   END, pg_current_xact_id());
   RETURN NULL;
 END $$;
-CREATE TRIGGER record_change AFTER UPDATE OF state ON ${schema}.job FOR EACH ROW EXECUTE FUNCTION ${schema}.record_change();
-GRANT USAGE ON SCHEMA ${schema} TO app;
-GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema} TO app;
-GRANT ALL ON ALL SEQUENCES IN SCHEMA ${schema} TO app`;
+CREATE TRIGGER record_change AFTER UPDATE OF state ON ${schema}.job FOR EACH ROW EXECUTE FUNCTION ${schema}.record_change()`;
 
 /** Timestamps, epochs and turns differ between two runs, so only their presence is compared. */
 const comparable = (value: unknown): unknown =>
@@ -41,7 +36,6 @@ describePostgres('flat claims', () => {
 
   beforeAll(async () => {
     server = await PostgresServer.start('fsync=off', 'autovacuum=off');
-    await server.do('CREATE ROLE app LOGIN');
   });
 
   afterEach(async () => {
@@ -50,19 +44,14 @@ describePostgres('flat claims', () => {
 
   afterAll(() => server.stop());
 
-  /** Opens a new schema as a role that cannot upgrade it. The clock stands still, so the adapter detects no old snapshot by itself. */
-  async function open(version = 3): Promise<void> {
+  /** Opens a new schema. The clock stands still, so the adapter detects no old snapshot by itself. */
+  async function open(): Promise<void> {
     schema = `flat_${++schemas}`;
-    const dump = readFileSync(join(import.meta.dirname, `../golden/schema-${version}.sql`), 'utf8');
-    await server.do(dump.replaceAll(/\bgolden\b/g, schema));
-    await server.do(
-      `TRUNCATE ${schema}.job ${version > 1 ? `, ${schema}.hint` : ''} ${version > 2 ? `, ${schema}.group_hold` : ''} CASCADE`,
-    );
-    await server.do(recordChanges(schema));
     clock = new ManualClock();
-    const opened = (adapter = new PostgresStorageAdapter({ url: server.url('app'), schema, clock, warn: () => undefined }));
+    const opened = (adapter = new PostgresStorageAdapter({ url: server.url(), schema, clock, warn: () => undefined }));
     toClose.push(() => opened.close());
     await opened.open();
+    await server.do(recordChanges(schema));
   }
 
   async function begin(statement: string): Promise<pg.Client> {
@@ -96,8 +85,8 @@ describePostgres('flat claims', () => {
   }
 
   /** Works through a mixed backlog in which one job is locked. An empty claim before each step keeps the general statement in use. */
-  async function drain(version: number, types: string[], kind: 'flat' | 'general') {
-    await open(version);
+  async function drain(types: string[], kind: 'flat' | 'general') {
+    await open();
     const options = (i: number) => ({ type: 'abacb'[i % 5]!, priority: (i * i) % 7, meta: { trace: `${i}` } });
     await adapter.enqueue(Array.from({ length: 80 }, (_, i) => job(`job-${(i * 37) % 80}`, options(i))));
     await adapter.enqueue([job('later', { delayMs: 50_000_000 }), job('elsewhere', { queue: 'other', priority: 9 })]);
@@ -115,9 +104,9 @@ describePostgres('flat claims', () => {
   }
 
   describe.each(TYPE_LISTS)('for the types %j', (types) => {
-    it.each([1, 2, 3])('return and store the same as general claims in version %d of the schema', async (version) => {
-      const general = await drain(version, types, 'general');
-      const flat = await drain(version, types, 'flat');
+    it('return and store the same as general claims', async () => {
+      const general = await drain(types, 'general');
+      const flat = await drain(types, 'flat');
       expect(flat.outcome).toEqual(general.outcome);
       expect(general).toMatchObject({ flatClaims: 0, flatAcks: 0 });
       expect(flat.flatClaims).toBeGreaterThan(20);

@@ -6,19 +6,8 @@ import { BRIEF_WAIT, type LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { isLocked } from '../connection/server-errors.js';
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import {
-  asOpaqueResult,
-  holdingLease,
-  matches,
-  prepare,
-  prepareWithDeadline,
-  sinceVersion3,
-  type Statement,
-} from '../connection/statement.sql.js';
+import { asOpaqueResult, holdingLease, matches, prepare, prepareWithDeadline, type Statement } from '../connection/statement.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
-
-/** Notes are dropped until the schema has been upgraded. */
-const NOTE = sinceVersion3(', note');
 
 function saveSteps(from: string): string {
   return `
@@ -27,8 +16,8 @@ WITH held AS MATERIALIZED (
   WHERE ${holdingLease('call.id', 'call.epoch')}
 ),
 stored AS (
-  INSERT INTO orchd.saved (job_id, job_created_at, kind, name, text${NOTE}) SELECT id, created_at, 'steps', name, text${NOTE} FROM held
-  ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text${sinceVersion3(', note = excluded.note')}
+  INSERT INTO orchd.saved (job_id, job_created_at, kind, name, text, note) SELECT id, created_at, 'steps', name, text, note FROM held
+  ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text, note = excluded.note
 )`;
 }
 
@@ -59,7 +48,7 @@ const START_CHARS = 2 * (SAVED_START_CHARS + 1);
 /** Returns only the start of a value of more than $5 bytes. Neither `octet_length` nor `substr` loads the rest of a value. */
 const savedValues = (kind: SavedKind): Statement =>
   prepare(`orchd_saved_${kind}`, 'read').as(`
-SELECT name, state, omitted${NOTE}, bytes, page_bytes, CASE WHEN bytes IS NULL THEN text ELSE substr(text, 1, ${START_CHARS}) END AS text FROM (
+SELECT name, state, omitted, note, bytes, page_bytes, CASE WHEN bytes IS NULL THEN text ELSE substr(text, 1, ${START_CHARS}) END AS text FROM (
   SELECT *, sum(weight) OVER (ORDER BY name ROWS UNBOUNDED PRECEDING) AS page_bytes FROM (
     SELECT *, CASE WHEN octet_length(text) > $5::int THEN octet_length(text) END AS bytes,
       CASE WHEN octet_length(text) > $5 THEN ${START_CHARS} ELSE coalesce(octet_length(text), 0) END AS weight

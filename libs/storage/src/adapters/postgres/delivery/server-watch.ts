@@ -5,12 +5,11 @@ import { SilenceAlarm, SILENT_MS, waitBriefly } from '../../../outage/probe-timi
 import type { PostgresConnections } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
 import { IS_STALLED, SNAPSHOTS } from '../connection/server-state.sql.js';
-import { NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
+import { NOW, PAUSE_LASTS, prepare } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
 import { hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { SnapshotAge, type SnapshotRow } from '../old-snapshots/snapshot-age.js';
 import type { Warn } from '../postgres-options.js';
-import { READ_FORMAT, SCHEMA_VERSION, type FormatRow } from '../schema/schema.sql.js';
 
 /**
  * Selects the queues in $1 whose waiting claims should poll. That is all of them if a claim has to reconcile. If a delayed job is due
@@ -29,13 +28,8 @@ const QUEUES_TO_POLL = `ARRAY(
 /** Polls for all waiting claims of a process that receives no notifications. */
 export const SWEEP = prepare('orchd_sweep', 'worker', { mayCommitLate: true }).as(`SELECT ${QUEUES_TO_POLL}`);
 
-/** The processes of an older version would treat an expired pause as unlimited. */
-const DELETE_EXPIRED_PAUSES = `,
-resumed AS (DELETE FROM orchd.paused WHERE queue IN (SELECT queue FROM orchd.paused WHERE until <= ${NOW} FOR UPDATE SKIP LOCKED))`;
-
 /** Losing this deletion is harmless, so the probe does not wait for a standby because of it. */
-const DELETE_EXPIRED_HOLDS = `,
-expired AS (
+const DELETE_EXPIRED_HOLDS = `expired AS (
   DELETE FROM orchd.group_hold WHERE ctid = ANY (ARRAY(
     SELECT ctid FROM orchd.group_hold WHERE wake_at IS NULL AND expires_at <= (SELECT ${NOW}) ORDER BY expires_at LIMIT 10000 FOR UPDATE SKIP LOCKED
   )) RETURNING set_config('synchronous_commit', 'off', true)
@@ -44,8 +38,8 @@ expired AS (
 /**
  * Like {@link SWEEP}, and also registers process $6 to be notified of new jobs in these queues for $7 ms. It always writes the row of the
  * queue '', which tests that the server accepts writes. The table is unlogged, so this write never waits for a standby. `stalled` reports
- * whether other commits have been waiting for one for several seconds. The probe also returns the schema's version and the ages of the oldest
- * hint and snapshot, and deletes expired pauses, expired times of groups and the rows of processes that are gone.
+ * whether other commits have been waiting for one for several seconds. The probe also returns the ages of the oldest hint and snapshot, and
+ * deletes expired pauses, expired times of groups and the rows of processes that are gone.
  */
 export const PROBE = prepare('orchd_probe', 'worker', { mayCommitLate: true }).as(`
 WITH written AS (
@@ -56,15 +50,17 @@ gone AS (
   DELETE FROM orchd.idle WHERE (queue, process) IN (
     SELECT queue, process FROM orchd.idle WHERE process <> $6 AND until < ${NOW} - 3600000 FOR UPDATE SKIP LOCKED
   )
-)${sinceVersion2(DELETE_EXPIRED_PAUSES)}${sinceVersion3(DELETE_EXPIRED_HOLDS)}
-SELECT ${QUEUES_TO_POLL}, ${IS_STALLED} AS stalled, format.*, snapshots.*,
-  ${sinceVersion2(`${NOW} - (SELECT at FROM orchd.hint WHERE id >= $4 ORDER BY id LIMIT 1)`, 'NULL')} AS hint_age
-FROM (${READ_FORMAT}) AS format, (${SNAPSHOTS}) AS snapshots`);
+),
+resumed AS (DELETE FROM orchd.paused WHERE queue IN (SELECT queue FROM orchd.paused WHERE until <= ${NOW} FOR UPDATE SKIP LOCKED)),
+${DELETE_EXPIRED_HOLDS}
+SELECT ${QUEUES_TO_POLL}, ${IS_STALLED} AS stalled, snapshots.*,
+  ${NOW} - (SELECT at FROM orchd.hint WHERE id >= $4 ORDER BY id LIMIT 1) AS hint_age
+FROM (${SNAPSHOTS}) AS snapshots`);
 
 const PROBE_MS = 1000;
 const UNNOTIFIED_SWEEP_MS = 100;
 
-export interface Probe extends FormatRow, SnapshotRow {
+export interface Probe extends SnapshotRow {
   readonly to_poll: readonly string[];
   readonly stalled: boolean;
   /** The age of the oldest hint in ms, or null if there is none. */
@@ -198,8 +194,7 @@ export class ServerWatch {
     try {
       const row = (await this.#silence.during(probing))[0]!;
       this.#observe(row);
-      // On an old schema, the probes must continue, because the statements have to change as soon as someone upgrades it.
-      if (row.hint_age !== null || row.schema_version < SCHEMA_VERSION) this.#schedule();
+      if (row.hint_age !== null) this.#schedule();
       return row.to_poll;
     } catch (error) {
       this.failed(error);

@@ -11,7 +11,6 @@ import {
   prepare,
   prepareWithDeadline,
 } from '../connection/statement.sql.js';
-import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import { activeJobs } from '../old-snapshots/bookmarks.sql.js';
 import { CLEAN_UP_DONE, CLEAN_UP_OWED, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
 import { isComposed } from '../schema/composition-schema.sql.js';
@@ -20,7 +19,7 @@ import { JOB_COLUMNS } from '../schema/row-codec.js';
 const EARLIER_MESSAGE_LENGTH = 300;
 
 /** An output column that is true if the change to `job` may have left a hint. */
-export const IS_COMPOSED = `${sinceVersion2(isComposed('job'), 'false')} AS is_composed`;
+export const IS_COMPOSED = `${isComposed('job')} AS is_composed`;
 
 /** An output column that sends the notification of `job`. The parameter is null, or a JSON object with notifications by job id. */
 function notifyAcked(parameter: string, condition = 'true'): string {
@@ -36,7 +35,7 @@ const RESULT_DIGEST = 'hashtextextended(call.result, 0)::text';
 const APPLY_ACK = `UPDATE orchd.job SET
   state = CASE WHEN ${IS_CANCELLED} THEN 'cancelled' ELSE 'done' END,
   result = CASE WHEN ${IS_CANCELLED} THEN NULL ELSE call.result END,
-  ${sinceVersion2(`emptied = CASE WHEN remove AND NOT ${IS_CANCELLED} THEN true END,`)}
+  emptied = CASE WHEN remove AND NOT ${IS_CANCELLED} THEN true END,
   starts = least(starts, ${CLEAN_UP_DONE}), settle = CASE WHEN ${OWES_CLEAN_UP} THEN ${RESULT_DIGEST} END,
   finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL`;
 
@@ -65,7 +64,7 @@ acked AS (
     SELECT call.id, call.result FROM unnest($${first}::text[], $${first + 1}::bigint[], $${first + 2}::text[]) AS call (id, epoch, result)
     JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL
     WHERE ${condition} AND NOT held.cancel_requested AND held.starts <> ${CLEAN_UP_OWED}
-      ${sinceVersion2(`AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
+      AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE
     FOR NO KEY UPDATE OF held SKIP LOCKED
   ) AS call
   WHERE ${matches('job.id', 'call.id')} RETURNING job.id, ${notifyAcked(`$${first + 3}`)}
@@ -75,7 +74,7 @@ acked AS (
 export const ACK_AND_DELETE = prepareWithDeadline('orchd_ack_and_delete').as(`
 DELETE FROM orchd.job USING unnest($1::text[], $2::bigint[]) AS call (id, epoch), ${lockTimeout('$3')}
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-  AND NOT ${IS_CANCELLED} AND job.dedupe_key IS NULL${sinceVersion2(` AND NOT ${isComposed('job')}`)}
+  AND NOT ${IS_CANCELLED} AND job.dedupe_key IS NULL AND NOT ${isComposed('job')}
 RETURNING job.id, ${notifyAcked('$4')}, ${SEND_TIMEOUT}`);
 
 /**
@@ -98,7 +97,7 @@ export const REPEATED_ACKS = prepare('orchd_repeated_acks', 'worker').as(`
 SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
 JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND CASE job.starts
   WHEN ${CLEAN_UP_DONE} THEN job.settle IS NOT DISTINCT FROM ${RESULT_DIGEST}
-  ELSE ${hasState('done')} AND (job.result IS NOT DISTINCT FROM call.result${sinceVersion2(' OR job.emptied')}) END`);
+  ELSE ${hasState('done')} AND (job.result IS NOT DISTINCT FROM call.result OR job.emptied) END`);
 
 /** A nack or a release that precedes a clean-up acts as a release without a delay (R41). */
 function unlessReleased(column: string, otherwise = 'NULL'): string {
@@ -140,12 +139,12 @@ decided AS MATERIALIZED (
 ended AS (
   UPDATE orchd.job SET
     state = next, turn = decided.turn, lease_until = NULL, settle = decided.settle, cancel_requested = decided.cancel_requested,
-    ${sinceVersion2(`waits_for = CASE
+    waits_for = CASE
       WHEN waits = 'children' AND next = 'delayed' THEN waits
       WHEN waits = 'hold' AND next <> 'cancelled' AND grp IS NOT NULL THEN waits
     END,
-    emptied = CASE WHEN remove AND next = 'dead' THEN true END,`)}
-    ${sinceVersion3(`awaited_signal = CASE WHEN next = 'delayed' THEN signal END, signals_seen = seen,`)}
+    emptied = CASE WHEN remove AND next = 'dead' THEN true END,
+    awaited_signal = CASE WHEN next = 'delayed' THEN signal END, signals_seen = seen,
     epoch = CASE verb WHEN 'requeue' THEN nextval('orchd.tick') ELSE job.epoch END,
     attempts = job.attempts + (verb = 'nack' AND next <> 'cancelled')::int,
     requeues = job.requeues + (verb = 'requeue' AND next <> 'cancelled')::int,

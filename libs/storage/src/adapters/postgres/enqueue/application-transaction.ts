@@ -1,18 +1,16 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../../contract/index.js';
 import { isOutsideTransaction, transactionError } from '../connection/server-errors.js';
-import { forVersion, inSchema, RESULT_PREFIX } from '../connection/statement.sql.js';
+import { inSchema, RESULT_PREFIX } from '../connection/statement.sql.js';
 import { SAVE_WITHIN, type StepRow } from '../delivery/saved-calls.js';
 import { ACK_WITHIN } from '../delivery/settle.sql.js';
 import { SEND_SIGNAL_WITHIN, type SignalCall, type SignalOutcome } from '../delivery/signal-calls.js';
-import { hasRate, insertedJobs, needOf, separateRequests, usesComposition } from '../schema/composed-rows.js';
+import { insertedJobs, separateRequests, usesComposition } from '../schema/composed-rows.js';
 import type { ComposedRow, InsertedJob } from '../schema/composed-rows.js';
 import { newJobRow } from '../schema/row-codec.js';
-import type { SchemaState } from '../schema/schema-state.js';
 import { encodeJson, encodeText } from '../schema/text-codec.js';
 import { enqueueOne, type EnqueueReply, type JobRows } from './enqueue-calls.js';
-import { ENQUEUE_COMPOSED_NEW_WITHIN, ENQUEUE_COMPOSED_WITHIN } from './enqueue-composed.sql.js';
-import { ASSERT_IN_TRANSACTION, ENQUEUE_NEW_WITHIN, ENQUEUE_WITHIN, FIND_KNOWN_WITHIN } from './enqueue.sql.js';
-import { callInsert, INSERT_FUNCTION, type InsertKind } from './insert-function.sql.js';
+import { ASSERT_IN_TRANSACTION, FIND_KNOWN_WITHIN } from './enqueue.sql.js';
+import { callInsert, type InsertKind } from './insert-function.sql.js';
 
 /** The latest call in each transaction. Calls run one at a time, so that their jobs keep their order. */
 const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
@@ -24,15 +22,13 @@ const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
 export class ApplicationTransaction {
   constructor(
     private readonly transaction: Transaction,
-    private readonly schema: SchemaState,
+    private readonly schema: string,
   ) {}
 
-  /** `prepare` runs first, once the earlier calls in the transaction have finished. */
-  enqueue(jobs: readonly CheckedJob[], prepare: () => Promise<void>): Promise<EnqueueReply> {
+  enqueue(jobs: readonly CheckedJob[]): Promise<EnqueueReply> {
     const rows: JobRows = {
       insert: async (fresh, areNew) => {
-        const kind = insertKind(fresh, areNew);
-        const sql = this.schema.has(INSERT_FUNCTION) ? callInsert(fresh.length, kind, !areNew) : insertStatement(kind, areNew);
+        const sql = callInsert(fresh.length, insertKind(fresh, areNew), !areNew);
         if (!usesComposition(fresh)) return this.#insert<InsertedJob>(sql, fresh.map(newJobRow));
         const inserted = await this.#insert<ComposedRow>(sql, separateRequests(fresh));
         return inserted.length === 0 ? [] : insertedJobs(fresh, inserted);
@@ -40,16 +36,16 @@ export class ApplicationTransaction {
       find: (ids, keys) => this.#select(FIND_KNOWN_WITHIN, { ids, keys }),
       whyNotFound: "a job with the same id or key is newer than your transaction's snapshot: retry the transaction, or use READ COMMITTED",
     };
-    return this.#inOrder(() => prepare().then(() => enqueueOne(rows, jobs)));
+    return this.#inOrder(() => enqueueOne(rows, jobs));
   }
 
   /** Resolves with false, and changes nothing, if the lease was lost. */
-  async save(step: StepRow, prepare: () => Promise<void>): Promise<boolean> {
-    return (await this.#inOrder(() => prepare().then(() => this.#select(SAVE_WITHIN, [step])))).length > 0;
+  async save(step: StepRow): Promise<boolean> {
+    return (await this.#inOrder(() => this.#select(SAVE_WITHIN, [step]))).length > 0;
   }
 
-  async signal(call: SignalCall, prepare: () => Promise<void>): Promise<SignalOutcome> {
-    const [row] = await this.#inOrder(() => prepare().then(() => this.#select<{ outcome: SignalOutcome }>(SEND_SIGNAL_WITHIN, call)));
+  async signal(call: SignalCall): Promise<SignalOutcome> {
+    const [row] = await this.#inOrder(() => this.#select<{ outcome: SignalOutcome }>(SEND_SIGNAL_WITHIN, call));
     return row!.outcome;
   }
 
@@ -62,9 +58,8 @@ export class ApplicationTransaction {
   /** Resolves with [] if an id or a dedupe key is in use. */
   async #insert<R>(sql: string, argument: unknown): Promise<R[]> {
     const inserted = await this.#select<R & { outcome?: string }>(sql, argument);
-    const outcome = inserted[0]?.outcome;
-    if (outcome === 'busy') throw new OrchdError('storage_busy', 'another open transaction is using the same id or key');
-    return outcome === 'taken' ? [] : inserted;
+    if (inserted[0]?.outcome === 'busy') throw new OrchdError('storage_busy', 'another open transaction is using the same id or key');
+    return inserted;
   }
 
   #inOrder<T>(work: () => Promise<T>): Promise<T> {
@@ -98,7 +93,7 @@ export class ApplicationTransaction {
   }
 
   async #query(sql: string, values: unknown[]): Promise<unknown> {
-    const text = inSchema(forVersion(this.schema.version, sql), this.schema.name);
+    const text = inSchema(sql, this.schema);
     try {
       return await this.transaction.query(text, values);
     } catch (error) {
@@ -122,13 +117,7 @@ function isKnownToBeOpen(client: Transaction & SessionStatus): boolean {
 }
 
 function insertKind(jobs: readonly CheckedJob[], areNew: boolean): InsertKind {
-  if (usesComposition(jobs)) return jobs.some(hasRate) ? 'rated' : 'composed';
-  if (needOf(jobs) !== undefined) return 'removable';
+  if (usesComposition(jobs)) return jobs.some(({ group }) => group?.rate !== undefined) ? 'rated' : 'composed';
+  if (jobs.some((job) => job.removeOnDone ?? job.removeOnDead)) return 'removable';
   return areNew ? 'new' : 'plain';
-}
-
-/** The fallback for a schema without the function. */
-function insertStatement(kind: InsertKind, areNew: boolean): string {
-  if (kind === 'composed' || kind === 'rated') return areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
-  return areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;
 }

@@ -1,8 +1,8 @@
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import { asOpaqueResult, AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
 import { HOLDS_KEY, NEVER, NEVER_WITH_TIMESTAMP, replacedRunAt } from '../schema/composition-schema.sql.js';
-import { columnList, COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALUES } from '../schema/row-codec.js';
-import { asStatement, type InsertParts } from './enqueue.sql.js';
+import { COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS } from '../schema/row-codec.js';
+import type { InsertParts } from './enqueue.sql.js';
 
 /*
  * These statements enqueue jobs that use groups, unique keys or children. Other jobs use the cheaper ones in enqueue.sql.ts.
@@ -11,7 +11,7 @@ import { asStatement, type InsertParts } from './enqueue.sql.js';
  * times of the requests that replace the holder of that job's key. Each statement returns at least one row, which reports `is_lost`.
  */
 
-const OPTIONS = columnList(COMPOSED_OPTION_COLUMNS.map(({ name }) => name));
+const OPTIONS = COMPOSED_OPTION_COLUMNS.map(({ name }) => name).join(', ');
 const COLUMNS = `${OPTIONS}, replace_ms, parent_created_at, waits_for, real_run_at, created_at, run_at, state, turn`;
 const RETURNED = 'job.id, job.state, job.queue, job.type, job.unique_key, job.waits_for, job.grp, job.created_at, job.turn';
 
@@ -116,29 +116,14 @@ SELECT *, ${SEND_TIMEOUT}
 FROM (${result(`(SELECT ${RETURNED} FROM inserted AS job UNION ALL SELECT ${RETURNED} FROM unchanged AS job)`)}) AS jobs`);
 
 /** Like `insertWithin`. The notification makes a waiting worker claim, and therefore reconcile, right after the commit. */
-export function insertComposedWithin(onConflict: string): InsertParts {
+export function insertComposedWithin(): InsertParts {
   const ctes = `
 WITH ${wantedRows({ defersKeys: true })},
-inserted AS (INSERT INTO orchd.job (${COLUMNS}) SELECT ${COLUMNS} FROM wanted ${onConflict} RETURNING ${RETURNED}),
+inserted AS (INSERT INTO orchd.job (${COLUMNS}) SELECT ${COLUMNS} FROM wanted ON CONFLICT DO NOTHING RETURNING ${RETURNED}),
 ${hintWaits('inserted')},
 ${notifyWaiting('inserted')}`;
   return { ctes, select: result('inserted') };
 }
-
-/** Like `ENQUEUE_NEW_WITHIN`. */
-export const ENQUEUE_COMPOSED_NEW_WITHIN = asStatement(insertComposedWithin(''));
-
-/** Like `ENQUEUE_WITHIN`. */
-export const ENQUEUE_COMPOSED_WITHIN = `
-WITH ${wantedRows({ defersKeys: true })},
-tried AS MATERIALIZED (
-  SELECT orchd.try_insert(array_agg(jsonb_populate_record(NULL::orchd.job, to_jsonb(wanted) || '${JSON.stringify(INITIAL_VALUES)}'))) AS outcome
-  FROM wanted
-),
-inserted AS (SELECT wanted.* FROM wanted, tried WHERE outcome = 'made'),
-${hintWaits('inserted')},
-${notifyWaiting('inserted')}
-${asOpaqueResult(`SELECT outcome, jobs.* FROM tried, (${result('inserted')}) AS jobs`)}`;
 
 /** Returns the ids in $1 whose jobs have stopped waiting. */
 export const NO_LONGER_DELAYED = prepare('orchd_no_longer_delayed', 'read').as(`

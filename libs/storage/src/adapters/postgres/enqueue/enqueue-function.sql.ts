@@ -111,7 +111,6 @@ const firstProblem = (checks: readonly Check[]): string =>
 export const ENQUEUE_FUNCTION: Addition = {
   kind: 'FUNCTION',
   name: 'enqueue',
-  withoutIt: 'jobs cannot be enqueued from SQL',
   sql: `
 CREATE FUNCTION orchd.enqueue(type text, ${Object.entries(OPTIONS)
     .map(([name, type]) => `${name} ${type} DEFAULT NULL`)

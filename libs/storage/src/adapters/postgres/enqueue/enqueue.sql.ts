@@ -1,9 +1,9 @@
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
-import { INITIAL_VALUES, NEW_JOB_COLUMNS, OPTION_LIST } from '../schema/row-codec.js';
+import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
+import { NEW_JOB_COLUMNS, OPTION_LIST } from '../schema/row-codec.js';
 
 const INPUTS = NEW_JOB_COLUMNS.map(({ name }) => name);
-const KNOWN_JOB = `id, state, queue, type, dedupe_key, fingerprint, created_at${sinceVersion2(', parent, parent_created_at')}`;
+const KNOWN_JOB = `id, state, queue, type, dedupe_key, fingerprint, created_at, parent, parent_created_at`;
 
 /** Selects a new job for each of `rows`, which has the columns `NEW_JOB_COLUMNS`. `clock` selects one row with the column `now`. */
 function newRows(clock: string, rows: string): string {
@@ -68,7 +68,7 @@ SELECT known.*, ${AWAIT_STANDBY} FROM (${knownJobs('$1::text[]', '$2::text[]')})
 
 const JSON_ROWS = `ROWS FROM (json_to_recordset($1::text::json) AS (${NEW_JOB_COLUMNS.map(({ name, type }) => `${name} ${type}`).join(', ')}))`;
 
-/** An insert in two parts, so that a statement and a function can each wrap the final SELECT in their own way. */
+/** An insert in two parts, so that `insert_jobs` can wrap the final SELECT. */
 export interface InsertParts {
   readonly ctes: string;
   readonly select: string;
@@ -80,21 +80,6 @@ export function insertWithin(onConflict: string): InsertParts {
     select: `SELECT id, state, ${NOTIFIED} FROM inserted`,
   };
 }
-
-export const asStatement = ({ ctes, select }: InsertParts): string => `${ctes}\n${asOpaqueResult(select)}`;
-
-/** Inserts jobs that have no id or key of their own. This statement and the next are used if the function `insert_jobs` is missing. */
-export const ENQUEUE_NEW_WITHIN = asStatement(insertWithin(''));
-
-/** Inserts any jobs, all or none. Every row has the `outcome` of `try_insert` (see schema.sql.ts), whose argument gets no table defaults. */
-export const ENQUEUE_WITHIN = `
-WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, numbered(JSON_ROWS))} ORDER BY ordinal),
-tried AS MATERIALIZED (
-  SELECT orchd.try_insert(array_agg(jsonb_populate_record(NULL::orchd.job, to_jsonb(wanted) || '${JSON.stringify(INITIAL_VALUES)}'))) AS outcome
-  FROM wanted
-),
-${notifyWaiting(`wanted, tried WHERE outcome = 'made'`)}
-${asOpaqueResult(`SELECT id, state, outcome, ${NOTIFIED} FROM wanted, tried`)}`;
 
 /** Fails outside a transaction. The next statement would take the same lock anyway. */
 export const ASSERT_IN_TRANSACTION = 'LOCK TABLE orchd.job IN ACCESS SHARE MODE';

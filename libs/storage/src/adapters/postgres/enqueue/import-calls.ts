@@ -1,11 +1,9 @@
 import { InvalidArgumentError, OrchdError, type ImportOutcome, type MovedJob } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
-import { needOf } from '../schema/composed-rows.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 import { movedJobRow } from '../schema/row-codec.js';
-import type { Need } from '../schema/schema-state.js';
 import { signalRowName } from '../schema/signal-functions.sql.js';
 import { encodeJson } from '../schema/text-codec.js';
 import { hintWaits } from './enqueue-composed.sql.js';
@@ -27,12 +25,11 @@ signalled AS (
 const IMPORT_COMPOSITION = `
 stored AS (
   INSERT INTO orchd.saved
-  SELECT row->>'id', (row->>'created_at')::bigint, CASE WHEN state IS NULL THEN 'steps' ELSE 'outcomes' END, name, state, text, omitted IS TRUE
-    ${sinceVersion3(', note')}
+  SELECT row->>'id', (row->>'created_at')::bigint, CASE WHEN state IS NULL THEN 'steps' ELSE 'outcomes' END, name, state, text, omitted IS TRUE, note
   FROM input, jsonb_to_recordset(row->'saved') AS value (name text, state text, text text, omitted boolean, note text)
   WHERE row->'saved' IS NOT NULL AND row->>'id' IN (SELECT id FROM inserted)
   ON CONFLICT DO NOTHING
-),${sinceVersion3(IMPORT_SIGNALS)}
+),${IMPORT_SIGNALS}
 ${hintWaits('inserted')},`;
 
 /**
@@ -57,21 +54,13 @@ inserted AS (
       ELSE (row->>'run_at')::bigint
     END
   )) AS job
-  ON CONFLICT DO NOTHING RETURNING id, queue, state${sinceVersion2(', type, unique_key, waits_for, grp, created_at, turn')}
-),${sinceVersion2(IMPORT_COMPOSITION)}
+  ON CONFLICT DO NOTHING RETURNING id, queue, state, type, unique_key, waits_for, grp, created_at, turn
+),${IMPORT_COMPOSITION}
 ${notifyWaiting(`inserted WHERE state IN ('ready', 'delayed')`)}
 SELECT id, ${NOTIFIED} FROM inserted`);
 
 export const CREATED_AT = prepare('orchd_created_at', 'write').as(`
 SELECT id, created_at, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`);
-
-/** Like `needOf`, for jobs that also have a history. */
-export function needOfMoved(jobs: readonly MovedJob[]): Need | undefined {
-  if (jobs.some((job) => job.signals ?? job.awaitedSignal)) return ['signals', 3];
-  const fields = jobs.map((job) => (job.waitsFor && 'waitsFor') ?? (job.saved && 'saved') ?? (job.emptied && 'emptied'));
-  const field = fields.find((name) => name !== undefined);
-  return needOf(jobs) ?? (field && [field, 2]);
-}
 
 /** Implements `JobImporter.importJobs`. One statement inserts the jobs, so the import is atomic. */
 export async function importJobs(run: Run, jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {

@@ -1,36 +1,26 @@
-import { forVersion, inSavepoint, RESULT_PREFIX } from '../connection/statement.sql.js';
+import { inSavepoint, RESULT_PREFIX } from '../connection/statement.sql.js';
 import type { Addition } from '../schema/objects.sql.js';
 import { insertComposedWithin } from './enqueue-composed.sql.js';
 import { insertWithin, type InsertParts } from './enqueue.sql.js';
 
-const SKIP_TAKEN = 'ON CONFLICT DO NOTHING';
+/**
+ * The kinds of calls. The function that versions up to 1.1.0 stored is still in users' databases. It silently drops the removal options
+ * unless the kind is `removable`, `composed` or `rated`, and a group's rate unless it is `rated`, so callers must tell all five apart.
+ */
+export type InsertKind = 'new' | 'plain' | 'removable' | 'composed' | 'rated';
 
-const onVersion = (version: number, { ctes, select }: InsertParts): InsertParts => ({ ctes: forVersion(version, ctes), select });
-
-/** The statement for each kind of call. Each works on the oldest version of the schema that can store its jobs. */
-const STATEMENTS = {
-  new: onVersion(1, insertWithin('')),
-  plain: onVersion(1, insertWithin(SKIP_TAKEN)),
-  removable: insertWithin(SKIP_TAKEN),
-  composed: onVersion(2, insertComposedWithin(SKIP_TAKEN)),
-  rated: insertComposedWithin(SKIP_TAKEN),
-};
-
-export type InsertKind = keyof typeof STATEMENTS;
-
-const branches = Object.entries(STATEMENTS).map(
-  ([kind, { ctes, select }]) => `WHEN '${kind}' THEN ${ctes}
-    SELECT coalesce(json_agg(selected), '[]'), array_remove(array_agg(selected.id), NULL) INTO reply, new_ids FROM (${select}) AS selected;`,
-);
+function branch(kinds: readonly InsertKind[], { ctes, select }: InsertParts): string {
+  return `WHEN ${kinds.map((kind) => `'${kind}'`).join(', ')} THEN ${ctes}
+    SELECT coalesce(json_agg(selected), '[]'), array_remove(array_agg(selected.id), NULL) INTO reply, new_ids FROM (${select}) AS selected;`;
+}
 
 /**
  * Inserts all of the jobs in the caller's transaction, or none if an id or a key is in use. A session plans the statements of a function only
- * once, whichever driver or pooler it uses. The function is built from shared fragments, so a change to its text needs a new name (ADR 0041).
+ * once, whichever driver or pooler it uses. It is built from shared fragments, and existing databases keep their text (ADR 0041).
  */
 export const INSERT_FUNCTION: Addition = {
   kind: 'FUNCTION',
   name: 'insert_jobs',
-  withoutIt: 'enqueues in your transactions cost more',
   sql: `
 CREATE OR REPLACE FUNCTION orchd.insert_jobs(call_json text, job_count int, call_kind text, wants_savepoint boolean) RETURNS text LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
@@ -40,7 +30,9 @@ DECLARE
 BEGIN
   ${inSavepoint('orchd.insert_jobs(call_json, job_count, call_kind, false)', { unseen: `'[]'`, locked: `'[{"outcome":"busy"}]'` })}
   CASE call_kind
-  ${branches.join('\n  ')}
+  ${branch(['new'], insertWithin(''))}
+  ${branch(['plain', 'removable'], insertWithin('ON CONFLICT DO NOTHING'))}
+  ${branch(['composed', 'rated'], insertComposedWithin())}
   END CASE;
   IF cardinality(new_ids) BETWEEN 1 AND job_count - 1 THEN
     DELETE FROM orchd.job WHERE id = ANY (new_ids);

@@ -1,9 +1,7 @@
 import { hash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
-import { inSchema, MAX_SAVEPOINTS } from '../connection/statement.sql.js';
+import { MAX_SAVEPOINTS } from '../connection/statement.sql.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { UPGRADE_TO_3 } from '../schema/schema.sql.js';
@@ -13,9 +11,9 @@ import { INSERT_FUNCTION } from './insert-function.sql.js';
 const JOB: NewJob = { queue: 'default', type: 'noop', payload: 'null' };
 const CLAIM = { queue: 'default', limit: 10, owner: 'spec', leaseMs: 60_000 };
 
-it('keeps the text of the stored functions, because a database gets a new text only with a new schema (ADR 0041)', () => {
+it('keeps the text of the stored functions, because an existing database does not get a new text (ADR 0041)', () => {
   expect(hash('sha1', ENQUEUE_FUNCTION.sql)).toBe('fc328366f28c93a7f22f401c421d51144e439465');
-  expect(hash('sha1', INSERT_FUNCTION.sql + ENQUEUE_FUNCTION.sql)).toBe('979c87f95d4f0fd16a45f43226674fefe5fe91de');
+  expect(hash('sha1', INSERT_FUNCTION.sql)).toBe('c499b85bb9ecc23b85cc1b199f86f38717777b3a');
   expect(UPGRADE_TO_3).toContain(INSERT_FUNCTION.sql);
 });
 
@@ -42,8 +40,8 @@ describePostgres('enqueueing through the functions of a custom schema', () => {
     await server.stop();
   });
 
-  async function enqueue(args: string, schema = 'jobs', on = client): Promise<string> {
-    return (await on.query<{ id: string }>(`SELECT ${schema}.enqueue(${args}) AS id`)).rows[0]!.id;
+  async function enqueue(args: string, on = client): Promise<string> {
+    return (await on.query<{ id: string }>(`SELECT jobs.enqueue(${args}) AS id`)).rows[0]!.id;
   }
 
   async function untilAnotherWaits(): Promise<void> {
@@ -113,7 +111,7 @@ describePostgres('enqueueing through the functions of a custom schema', () => {
 
   it.each(['id', 'dedupe_key'])('recognizes a repeated request by its %s, and rejects a different one', async (name) => {
     await other.query('BEGIN');
-    const id = await enqueue(`'noop', '1', ${name} => 'k', group_key => 'g'`, 'jobs', other);
+    const id = await enqueue(`'noop', '1', ${name} => 'k', group_key => 'g'`, other);
     const repeated = enqueue(`'noop', '1', ${name} => 'k', group_key => 'g', meta => '{"trace": "new"}'`);
     await untilAnotherWaits();
     await other.query('COMMIT');
@@ -169,20 +167,6 @@ describePostgres('enqueueing through the functions of a custom schema', () => {
     }).flatMap(([name, values]) => values.map((value) => [name, `'t', ${name} => ${value}`])),
   ])('reports a bad %s in (%s)', async (name, args) => {
     await expect(enqueue(args)).rejects.toMatchObject({ code: '22023', message: expect.stringContaining(`jobs.enqueue: ${name}: `) });
-  });
-
-  it('works on version 1 of the schema, except for the options of version 2, whose first use raises the version', async () => {
-    await server.do(readFileSync(join(import.meta.dirname, '../golden', 'schema-1.sql'), 'utf8'));
-    await client.query(inSchema(`${INSERT_FUNCTION.sql}; ${ENQUEUE_FUNCTION.sql}`, 'golden'));
-    const ids = [await enqueue(`'noop'`, 'golden'), await enqueue(`'noop', id => 'mine'`, 'golden')];
-    expect((await client.query('SELECT FROM golden.job WHERE id = ANY ($1)', [ids])).rows).toHaveLength(2);
-    const message = 'golden.enqueue: group_key: needs version 2 of the schema';
-    await expect(enqueue(`'noop', group_key => 'g'`, 'golden')).rejects.toMatchObject({ code: '0A000', message });
-    await client.query('UPDATE jobs.format SET version = 1');
-    await enqueue(`'noop', id => 'plain'`);
-    expect((await client.query('SELECT version FROM jobs.format')).rows).toEqual([{ version: 1 }]);
-    await enqueue(`'noop', remove_on_done => true`);
-    expect((await client.query('SELECT version FROM jobs.format')).rows).toEqual([{ version: 2 }]);
   });
 
   describe("a transaction with many of the adapter's keyed enqueues", () => {

@@ -1,6 +1,6 @@
 import type { GroupHoldReason, GroupList, GroupStatus, Lease, MovedGroupHold } from '../../../contract/index.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
-import { NOW, prepare, sinceVersion3 } from '../connection/statement.sql.js';
+import { NOW, prepare } from '../connection/statement.sql.js';
 import { LOCK_RATE } from '../delivery/claim.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { countSlots, inGroup } from '../schema/composition-schema.sql.js';
@@ -17,7 +17,7 @@ UPDATE orchd.group_hold SET expires_at = expires_at + 1 WHERE queue = $1 AND grp
 
 /** Returns the job of a lease, unless the lease is lost. */
 const LEASED_JOB = prepare('orchd_leased_job', 'worker').as(`
-SELECT queue, started_at, cancel_requested${sinceVersion3(', grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms')}
+SELECT queue, started_at, cancel_requested, grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms
 FROM orchd.job WHERE id = $1 AND epoch = $2 AND lease_until IS NOT NULL`);
 
 /** Takes back one admission of group $2 of queue $1, whose rate is $3 jobs per $4 ms. */
@@ -60,11 +60,11 @@ WITH RECURSIVE walked (grp, waiting, next, groups, jobs) AS (
     SELECT count(*) AS waiting FROM (SELECT FROM orchd.job WHERE ${inGroup('$1', 'next', 'wait')} LIMIT ${EXAMINED.jobsPerGroup}) AS job
   ) AS counted
   WHERE next IS NOT NULL AND groups < ${EXAMINED.groups} AND jobs < ${EXAMINED.jobs}
-),${sinceVersion3(HOLDS, 'holds AS (SELECT WHERE false),')}
+),${HOLDS}
 largest AS MATERIALIZED (
   SELECT grp AS key, max(waiting) AS waiting FROM (
     SELECT grp, waiting FROM walked WHERE waiting > 0
-    ${sinceVersion3('UNION ALL SELECT grp, 0 FROM holds WHERE is_paused AND grp = coalesce($3, grp)')}
+    UNION ALL SELECT grp, 0 FROM holds WHERE is_paused AND grp = coalesce($3, grp)
   ) AS listed GROUP BY grp ORDER BY 2 DESC, 1 LIMIT $2
 ),
 search AS (
@@ -73,9 +73,9 @@ search AS (
 )
 SELECT is_partial, key, waiting, ${countSlots('$1', 'key')} AS slots,
   (SELECT real_run_at FROM orchd.job WHERE ${inGroup('$1', 'key', 'wait')} ORDER BY priority DESC, turn LIMIT 1) AS oldest_at,
-  ${sinceVersion3('reason, ceil(until)::bigint AS until', 'NULL AS reason')}
+  reason, ceil(until)::bigint AS until
 FROM search LEFT JOIN largest ON true
-  ${sinceVersion3(`LEFT JOIN LATERAL (SELECT * FROM orchd.group_hold WHERE queue = $1 AND grp = key AND until > ${NOW} OFFSET 0) AS hold ON true`)}
+  LEFT JOIN LATERAL (SELECT * FROM orchd.group_hold WHERE queue = $1 AND grp = key AND until > ${NOW} OFFSET 0) AS hold ON true
 ORDER BY waiting DESC, key`);
 
 interface GroupRow {
@@ -93,10 +93,10 @@ interface LeasedJob {
   readonly queue: string;
   readonly started_at: number;
   readonly cancel_requested: boolean;
-  /** The key as it is stored, and the job's rate. They are absent before version 3 of the schema. */
-  readonly grp?: string | null;
-  readonly jobs?: number | null;
-  readonly per_ms?: number | null;
+  /** The key as it is stored, and the job's rate. */
+  readonly grp: string | null;
+  readonly jobs: number | null;
+  readonly per_ms: number | null;
 }
 
 /** Holds, resumes and lists groups, imports their times (R36), and refunds starts (R39). */

@@ -1,16 +1,6 @@
 import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/saved-values.js';
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import {
-  AWAIT_STANDBY,
-  JOB_BYTES,
-  matches,
-  NOTIFIED,
-  notifyWaiting,
-  NOW,
-  prepare,
-  sinceVersion2,
-  untilFull,
-} from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, JOB_BYTES, matches, NOTIFIED, notifyWaiting, NOW, prepare, untilFull } from '../connection/statement.sql.js';
 import type { Statement } from '../connection/statement.sql.js';
 import { IS_COMPOSED } from '../delivery/settle.sql.js';
 import { CLEAN_UP_OWED, CLEAN_UP_SKIPPED, HAS_CLEAN_UP, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
@@ -36,17 +26,14 @@ interface ChangeOptions {
   readonly rank?: string;
 }
 
-const IS_NOT_EMPTIED = sinceVersion2('job.emptied IS NULL', 'true');
+const IS_NOT_EMPTIED = 'job.emptied IS NULL';
 const IS_HELD = matches('job.id', 'held.id');
 /**
  * Removing the job that another one waits for would let a worker start that other job before the next statement has removed it. Parents
  * come first, unless they may hold the slot that other jobs wait for.
  */
-const WAITING_FIRST = sinceVersion2(
-  `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL THEN 3 WHEN job.waits_for = 'group' THEN 1
-    WHEN job.waits_for = 'children' AND (job.grp IS NULL OR job.starts = 0) THEN 0 ELSE 2 END`,
-  '0',
-);
+const WAITING_FIRST = `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL THEN 3 WHEN job.waits_for = 'group' THEN 1
+    WHEN job.waits_for = 'children' AND (job.grp IS NULL OR job.starts = 0) THEN 0 ELSE 2 END`;
 
 function changeJobs(name: string, { change, lock = 'NO KEY UPDATE', where = 'true', rank = '0' }: ChangeOptions): JobChange {
   const text = (timeout: string, onLocked: string): string => `
@@ -82,7 +69,7 @@ job AS (
     state = CASE WHEN job.state = 'active' THEN 'active' WHEN cleans_up THEN 'ready' ELSE 'cancelled' END,
     finished_at = CASE WHEN job.state = 'active' OR cleans_up THEN NULL ELSE now END,
     starts = CASE WHEN cleans_up THEN ${CLEAN_UP_OWED} ELSE least(job.starts, ${CLEAN_UP_SKIPPED}) END,
-    ${sinceVersion2('remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,')}
+    remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,
     turn = CASE WHEN cleans_up AND job.state = 'ready' THEN job.turn ELSE plan.turn END, settle = NULL
   FROM plan WHERE ${matches('job.id', 'plan.id')} AND ${matches('job.xmin', 'version')}
   RETURNING job.*, plan.cancel_requested AND plan.starts = job.starts AS is_repeat
@@ -95,7 +82,7 @@ notified AS (
 export const CANCEL = changeJobs('cancel', {
   where: `NOT ${HAS_CLEAN_UP}`,
   rank: WAITING_FIRST,
-  change: cancelJobs(sinceVersion2(IS_ARMED, 'false')),
+  change: cancelJobs(IS_ARMED),
 });
 export const FORCE_CANCEL = changeJobs('force_cancel', { rank: WAITING_FIRST, change: cancelJobs('false') });
 
@@ -122,14 +109,14 @@ marked AS (
 /** A cancelled job still has the columns of its last wait, and would take its unique key back if it never started. */
 export const REDRIVE = changeJobs('redrive', {
   where: `${IS_NOT_EMPTIED} AND NOT (job.state = 'cancelled' AND ${HAS_CLEAN_UP})`,
-  change: `${sinceVersion2(markRetries('held'))}
+  change: `${markRetries('held')}
 plan AS MATERIALIZED (
-  SELECT held.id, held.turn, now, ${sinceVersion2(WAITS_UNTIL, 'NULL::bigint')} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
+  SELECT held.id, held.turn, now, ${WAITS_UNTIL} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
 ),
 job AS (
   UPDATE orchd.job SET state = CASE WHEN waits_until IS NULL THEN 'ready' ELSE 'delayed' END, run_at = coalesce(waits_until, now),
     turn = plan.turn, finished_at = NULL, finished_since = NULL, settle = NULL,
-    ${sinceVersion2(`waits_for = CASE WHEN waits_until IS NOT NULL THEN 'children' END, real_run_at = NULL, unique_key = NULL,`)}
+    waits_for = CASE WHEN waits_until IS NOT NULL THEN 'children' END, real_run_at = NULL, unique_key = NULL,
     cancel_requested = false, starts = CASE WHEN ${OWES_CLEAN_UP} THEN starts ELSE 0 END, attempts = 0, requeues = 0, releases = 0
   FROM plan WHERE ${matches('job.id', 'plan.id')} RETURNING job.*
 ),
@@ -144,16 +131,16 @@ plan AS MATERIALIZED (SELECT *, ${cleansUp} AS cleans_up FROM held),
 job AS (
   UPDATE orchd.job SET state = CASE WHEN cleans_up THEN 'ready' ELSE 'cancelled' END, run_at = now, turn = plan.turn,
     finished_at = CASE WHEN cleans_up THEN NULL ELSE now END, finished_since = NULL, settle = NULL,
-    ${sinceVersion2(`waits_for = NULL, real_run_at = NULL, unique_key = NULL,
-    remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,`)}
+    waits_for = NULL, real_run_at = NULL, unique_key = NULL,
+    remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,
     starts = CASE WHEN cleans_up THEN ${CLEAN_UP_OWED} WHEN ${OWES_CLEAN_UP} THEN ${CLEAN_UP_SKIPPED} ELSE 0 END,
     cancel_requested = false, attempts = 0, requeues = 0, releases = 0
   FROM plan WHERE ${matches('job.id', 'plan.id')} AND ${matches('job.xmin', 'version')} RETURNING job.*
-),${sinceVersion2(markRetries(`(SELECT id, created_at, epoch, run_at AS now FROM job WHERE state = 'ready')`))}
+),${markRetries(`(SELECT id, created_at, epoch, run_at AS now FROM job WHERE state = 'ready')`)}
 notified AS (SELECT pg_notify('orchd.jobs', 'queue ' || queue) FROM job WHERE state = 'ready')`,
 });
 
-export const CANCEL_DEAD = changeJobs('cancel_dead', cancelDeadJobs(sinceVersion2(`starts = ${CLEAN_UP_OWED} OR ${IS_ARMED}`, 'false')));
+export const CANCEL_DEAD = changeJobs('cancel_dead', cancelDeadJobs(`starts = ${CLEAN_UP_OWED} OR ${IS_ARMED}`));
 export const FORCE_CANCEL_DEAD = changeJobs('force_cancel_dead', cancelDeadJobs('false'));
 
 /** For an unfinished job, this writes the outcome and the hints that the trigger writes for a cancellation (R28). */
@@ -172,11 +159,10 @@ export const DELETE = changeJobs('delete', {
   lock: 'UPDATE',
   rank: WAITING_FIRST,
   change: `
-job AS (DELETE FROM orchd.job USING held WHERE ${IS_HELD} RETURNING job.*),${sinceVersion2(AS_CANCELLED)}
+job AS (DELETE FROM orchd.job USING held WHERE ${IS_HELD} RETURNING job.*),${AS_CANCELLED}
 notified AS (SELECT)`,
 });
 
-const WAITS_FOR = sinceVersion2('job.waits_for', 'NULL::text');
 /** Once it is delayed, such a job would count as the holder of the only slot (R19). */
 const WOULD_TAKE_SLOT = `$6::bigint > ${NOW} AND job.waits_for = 'group' AND job.grp_limit = 1 AND job.started_at IS NOT NULL`;
 const NEW_CONTENT = 'payload = coalesce($4::text, payload), priority = coalesce($5, priority)';
@@ -187,22 +173,22 @@ const NEW_CONTENT = 'payload = coalesce($4::text, payload), priority = coalesce(
  * saves a child's outcome, even in a parent that has been emptied since (R27).
  */
 export const UPDATE = changeJobs('update', {
-  where: `${IS_NOT_EMPTIED} AND ${sinceVersion2(`(${WOULD_TAKE_SLOT}) IS NOT TRUE`, 'true')}`,
+  where: `${IS_NOT_EMPTIED} AND (${WOULD_TAKE_SLOT}) IS NOT TRUE`,
   change: `
 plan AS MATERIALIZED (
   SELECT held.id, held.turn, held.state IN ('dead', 'cancelled') AS is_finished, greatest($6::bigint, now) AS due, is_queued AND $6 > now AS is_snoozed,
     is_queued AND $5::smallint <> job.priority AS is_moved, is_timed AND $6 > now AS is_postponed, is_timed AND $6 <= now AS is_promoted
   FROM held JOIN orchd.job ON ${IS_HELD},
-    LATERAL (SELECT job.state = 'ready' OR (job.state = 'delayed' AND ${WAITS_FOR} IS NOT DISTINCT FROM 'group') AS is_queued) AS queued,
-    LATERAL (SELECT job.state = 'delayed' AND coalesce(${WAITS_FOR}, '') NOT IN ('group', 'key') AS is_timed) AS timed
+    LATERAL (SELECT job.state = 'ready' OR (job.state = 'delayed' AND job.waits_for IS NOT DISTINCT FROM 'group') AS is_queued) AS queued,
+    LATERAL (SELECT job.state = 'delayed' AND coalesce(job.waits_for, '') NOT IN ('group', 'key') AS is_timed) AS timed
 ),
 finished AS (UPDATE orchd.job SET ${NEW_CONTENT} FROM plan WHERE ${matches('job.id', 'plan.id')} AND is_finished RETURNING job.*),
 waiting_job AS (
   UPDATE orchd.job SET ${NEW_CONTENT},
     state = CASE WHEN is_snoozed THEN 'delayed' WHEN is_promoted THEN 'ready' ELSE state END,
     run_at = CASE WHEN is_snoozed OR is_postponed OR is_promoted THEN due ELSE run_at END,
-    ${sinceVersion2(`waits_for = CASE WHEN is_snoozed THEN NULL ELSE waits_for END,
-    real_run_at = CASE WHEN is_snoozed THEN NULL WHEN waits_for = 'key' AND $6 IS NOT NULL THEN due ELSE real_run_at END,`)}
+    waits_for = CASE WHEN is_snoozed THEN NULL ELSE waits_for END,
+    real_run_at = CASE WHEN is_snoozed THEN NULL WHEN waits_for = 'key' AND $6 IS NOT NULL THEN due ELSE real_run_at END,
     turn = CASE WHEN is_snoozed OR is_moved OR is_postponed OR is_promoted THEN plan.turn ELSE job.turn END
   FROM plan WHERE ${matches('job.id', 'plan.id')} AND NOT is_finished RETURNING job.*
 ),

@@ -11,11 +11,11 @@ import type {
   StateCount,
 } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { matches, NOW, PAUSE_LASTS, prepare, type Statement } from '../connection/statement.sql.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 import { CountCache, FEW_JOBS, MANY_JOBS, STALE_MS, total } from './count-cache.js';
 
-const IS_PARKED = sinceVersion2(`state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`, 'false');
+const IS_PARKED = `state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`;
 
 const groups = (where: string): string => `
 SELECT queue, type, state, count(*) AS jobs, count(*) FILTER (WHERE ${IS_PARKED}) AS parked, min(run_at) AS "oldestAt"
@@ -73,8 +73,8 @@ SELECT queue, count(*) AS active, 0 AS waiting FROM orchd.job WHERE state = 'act
 UNION ALL SELECT queue, 0, count(*) FROM orchd.job WHERE state = 'ready' GROUP BY queue
 UNION ALL SELECT queue, 0, count(*) FROM orchd.job
 WHERE state = 'delayed' AND run_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::bigint)
-  AND (run_at <= (SELECT ${NOW}) OR started_at IS NOT NULL ${sinceVersion2(`OR parent IS NOT NULL OR waits_for = 'children'`)})
-GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`);
+  AND (run_at <= (SELECT ${NOW}) OR started_at IS NOT NULL OR parent IS NOT NULL OR waits_for = 'children')
+GROUP BY queue ${HINTED}${HELD_GROUPS}`);
 
 /** How many jobs of each queue and type are counted. Every worker process takes a sample periodically, so that has to be cheap. */
 const BACKLOG_FRONT = { full: 10_000, sample: 1000 };
@@ -105,7 +105,7 @@ FROM types, LATERAL (
 export const WALL_TIME = prepare('orchd_wall_time', 'read').as(`SELECT ${NOW} AS now`);
 
 export const PAUSED = prepare('orchd_paused', 'read').as(`
-SELECT queue, ${sinceVersion2('until', 'NULL')} AS until FROM orchd.paused WHERE ${PAUSE_LASTS}`);
+SELECT queue, until FROM orchd.paused WHERE ${PAUSE_LASTS}`);
 
 type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'> & { readonly parked: number };
 

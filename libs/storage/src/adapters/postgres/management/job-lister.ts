@@ -2,7 +2,7 @@ import { endCursorText, hasFilters, JOB_STATES, matchesFilters, readEndCursor } 
 import { fillsPage, listedStates } from '../../../contract/job-management.js';
 import type { Clock, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
 import type { PostgresConnections, Run } from '../connection/postgres-connections.js';
-import { matches, prepare, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { matches, prepare, type Statement } from '../connection/statement.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob, JOB_COLUMNS } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
@@ -39,8 +39,8 @@ const SELECTED = [
 
 /** $9 has LIKE patterns for the metadata. Parsing it as JSON would be much slower, and would fail on an escaped U+0000. */
 const FILTERS = `
-  ($9::text[] IS NULL OR meta COLLATE "C" LIKE ALL ($9)) AND ($10::text IS NULL OR ${sinceVersion2('grp', 'NULL')} = $10)
-  AND ($11::text IS NULL OR ${sinceVersion2('unique_key', 'NULL')} = $11)
+  ($9::text[] IS NULL OR meta COLLATE "C" LIKE ALL ($9)) AND ($10::text IS NULL OR grp = $10)
+  AND ($11::text IS NULL OR unique_key = $11)
   AND ($12::bigint IS NULL OR created_at >= $12) AND ($13::bigint IS NULL OR created_at < $13)`;
 
 function listing(afterCursor: string, order: string): Listings {

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, LIMITS, type ChildCounts, type JobRecord } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, prepare, sinceVersion2 } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, prepare } from '../connection/statement.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { HOLDS_KEY } from '../schema/composition-schema.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
@@ -21,7 +21,7 @@ const CHILD_COUNTS = `(
 )`;
 
 export const GET = prepare('orchd_get', 'read').as(`
-SELECT ${JOB_COLUMNS}, ${sinceVersion2(CHILD_COUNTS, 'NULL')} AS children FROM orchd.job WHERE id = $1`);
+SELECT ${JOB_COLUMNS}, ${CHILD_COUNTS} AS children FROM orchd.job WHERE id = $1`);
 
 /** Finds the holder of the unique key $2 among the jobs of type $1. */
 export const GET_BY_KEY = prepare('orchd_get_by_key', 'read').as(`
@@ -35,8 +35,8 @@ WITH call AS MATERIALIZED (
     OR EXISTS (SELECT FROM orchd.paused WHERE queue = $1 AND ${PAUSE_LASTS})
 ),
 written AS (
-  INSERT INTO orchd.paused SELECT queue${sinceVersion2(', until')} FROM call ON CONFLICT (queue) DO
-  ${sinceVersion2('UPDATE SET until = excluded.until WHERE paused.until < coalesce(excluded.until, paused.until + 1)', 'NOTHING')}
+  INSERT INTO orchd.paused SELECT queue, until FROM call ON CONFLICT (queue)
+  DO UPDATE SET until = excluded.until WHERE paused.until < coalesce(excluded.until, paused.until + 1)
 )
 SELECT EXISTS (SELECT FROM call) AS paused, ${AWAIT_STANDBY}`);
 

@@ -155,7 +155,6 @@ describePostgres('managing jobs on PostgreSQL', () => {
     const options = { url: server.url(), schema: 'limited', connections: 1, outage: { blockedBy: null, lost: () => undefined } };
     const connections = new PostgresConnections({
       ...options,
-      schemaVersion: () => 3,
       onCall: () => undefined,
       onWritten: () => undefined,
     });

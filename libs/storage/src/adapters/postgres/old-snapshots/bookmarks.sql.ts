@@ -1,4 +1,4 @@
-import { NOW, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
+import { NOW, prepare } from '../connection/statement.sql.js';
 
 export const FINISHED = `state IN ('done', 'cancelled')`;
 export const DEAD = `state = 'dead'`;
@@ -19,7 +19,7 @@ locks AS MATERIALIZED (
   WHERE mode = 'RowExclusiveLock' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 )
 SELECT point.*, pg_postmaster_start_time()::text AS server, ${writersOf(`'orchd.job'::regclass, 'orchd.tick'::regclass`)} AS writers,
-  ${writersOf(`to_regclass('orchd.hint')`)} AS hint_writers
+  ${writersOf(`'orchd.hint'::regclass`)} AS hint_writers
 FROM point`);
 
 /** Selects `columns` of the active jobs. Each has one of the epochs in the array `bookmarks`, or an epoch that is greater than the last one. */
@@ -30,16 +30,13 @@ export function activeJobs(columns: string, bookmarks: string, rest = 'OFFSET 0'
   ) AS active`;
 }
 
-/** Starting from the bookmarks $1 to $5, finds the first live entry of each index and all active epochs. Version 1 has no index on epochs. */
+/** Starting from the bookmarks $1 to $5, finds the first live entry of each index and all active epochs. */
 export const HEADS = prepare('orchd_heads', 'worker').as(`
 SELECT ${nextRunAt('$1')} AS delayed,
-  ${sinceVersion2('(SELECT id FROM orchd.hint WHERE id >= $2::bigint ORDER BY id LIMIT 1)', '$2::bigint')} AS hint,
+  (SELECT id FROM orchd.hint WHERE id >= $2::bigint ORDER BY id LIMIT 1) AS hint,
   (SELECT turn FROM orchd.job WHERE ${FINISHED} AND turn >= $3::bigint ORDER BY turn LIMIT 1) AS finished,
   (SELECT turn FROM orchd.job WHERE ${DEAD} AND turn >= $4::bigint ORDER BY turn LIMIT 1) AS dead,
-  ${sinceVersion2(
-    `(SELECT coalesce(json_agg(epoch ORDER BY epoch), '[]') FROM ${activeJobs('epoch', '$5')})::text`,
-    'nullif($5::bigint[], $5)::text',
-  )} AS epochs`);
+  (SELECT coalesce(json_agg(epoch ORDER BY epoch), '[]') FROM ${activeJobs('epoch', '$5')})::text AS epochs`);
 
 /**
  * The due time of the next delayed job or held group, if that is within a minute. `bookmark` is the time from which to scan. Jobs that waited for a group or
@@ -49,11 +46,10 @@ export function nextRunAt(bookmark: string): string {
   const isNear = `BETWEEN ${bookmark}::bigint AND (SELECT ${NOW} + ${LOOK_AHEAD_MS})`;
   const job = `(SELECT run_at FROM orchd.job WHERE state = 'delayed' AND run_at ${isNear} ORDER BY run_at LIMIT 1)`;
   const group = `(SELECT wake_at FROM orchd.group_hold WHERE wake_at ${isNear} ORDER BY wake_at LIMIT 1)`;
-  return `least(${job}${sinceVersion3(`, ${group}`)})`;
+  return `least(${job}, ${group})`;
 }
 
 /** Whether there is a hint that no process is about to reconcile. `bookmark` is the id from which to scan. */
 export function hasUnattendedHint(bookmark: string): string {
-  const hint = `(SELECT id FROM orchd.hint WHERE NOT attended AND id >= ${bookmark}::bigint ORDER BY id LIMIT 1)`;
-  return `${sinceVersion2(hint, `nullif(${bookmark}::bigint, ${bookmark})`)} IS NOT NULL`;
+  return `(SELECT id FROM orchd.hint WHERE NOT attended AND id >= ${bookmark}::bigint ORDER BY id LIMIT 1) IS NOT NULL`;
 }

@@ -28,7 +28,7 @@ interface QueueBookmarks {
 }
 
 interface HeadsRow extends Readonly<Record<'delayed' | 'hint' | 'finished' | 'dead', number | null>> {
-  readonly epochs: string | null;
+  readonly epochs: string;
 }
 
 const NO_BOOKMARKS: IndexBookmarks = { delayed: 0, hint: 0, finished: 0, dead: 0, active: [0] };
@@ -121,7 +121,7 @@ export class Bookmarks {
     const { delayed, hint, finished, dead, active } = this.#bookmarks;
     const heads = (await this.run<HeadsRow>(HEADS, [delayed, hint, finished, dead, active]))[0]!;
     const { point } = this.#horizon;
-    const epochs = heads.epochs === null ? [0] : [...(JSON.parse(heads.epochs) as number[]), point.tick];
+    const epochs = [...(JSON.parse(heads.epochs) as number[]), point.tick];
     this.#bookmarks = bookmarksBefore(point, { ...heads, hint: Math.min(heads.hint ?? Infinity, this.#hintHorizon.point.tick) }, epochs);
     this.#refreshedMs = this.clock.monoMs();
   }

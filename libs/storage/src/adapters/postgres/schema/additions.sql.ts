@@ -2,10 +2,9 @@ import { ENQUEUE_FUNCTION } from '../enqueue/enqueue-function.sql.js';
 import { INSERT_FUNCTION } from '../enqueue/insert-function.sql.js';
 import type { Addition } from './objects.sql.js';
 
-export const RECORD_TABLE: Addition = {
+const RECORD_TABLE: Addition = {
   kind: 'TABLE',
   name: 'record',
-  withoutIt: 'heartbeats and changed settings stay in this process',
   sql: `
 CREATE TABLE orchd.record (
   kind text COLLATE "C",

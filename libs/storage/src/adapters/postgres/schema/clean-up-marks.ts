@@ -3,7 +3,7 @@ import type { JobRow } from './job-fields.js';
 
 /*
  * Stores `cleanUp` (R41) as one of the three highest values of the column `starts`, whose real value follows from the other counters (R2).
- * A running 0.5.0 ignores a raised format and would ignore a new column, but its claim overflows instead of delivering such a job (ADR 0064).
+ * ADR 0064 gives the reason.
  *
  * `cancel_requested` keeps its meaning: the current delivery must stop. It is therefore false while the clean-up runs.
  */
@@ -18,7 +18,7 @@ export const HAS_CLEAN_UP = `(job.starts >= ${CLEAN_UP_SKIPPED})`;
 export function withCleanUp(job: JobRecord, row: JobRow): JobRecord {
   const { state, starts: mark, cancelRequested: mustStop, attempts, requeues, releases } = job;
   let cleanUp: JobRecord['cleanUp'] = mark === CLEAN_UP_DONE ? 'done' : 'skipped';
-  // An older process leaves the mark unchanged when it cancels the job.
+  // Version 0.5.0 stored a cancellation without changing the mark.
   if (mark === CLEAN_UP_OWED && state !== 'cancelled') cleanUp = mustStop ? 'requested' : 'started';
   const starts = attempts + requeues + releases + (state === 'active' || mustStop || cleanUp === 'done' ? 1 : 0);
   return { ...job, starts, cancelRequested: true, cleanUp, ...(row.remove_on_dead === false && { removeOnDead: true }) };

@@ -1,6 +1,5 @@
 import type { CheckedJob, JobState } from '../../../contract/index.js';
 import { COMPOSED_JOB_COLUMNS, rowOf } from './row-codec.js';
-import type { Need } from './schema-state.js';
 import { leaseLost } from '../connection/server-errors.js';
 import { encodeText } from './text-codec.js';
 
@@ -24,33 +23,8 @@ export interface ComposedRow {
   readonly waits_for: string | null;
 }
 
-type Version2Options = Pick<CheckedJob, 'group' | 'unique' | 'parent' | 'forChildren' | 'removeOnDone' | 'removeOnDead'>;
-
-/** Returns the first field of the job that needs schema version 2, if there is one. */
-function version2Field(job: Version2Options): string | undefined {
-  return composedField(job) ?? (job.removeOnDone && 'removeOnDone') ?? (job.removeOnDead && 'removeOnDead');
-}
-
-export function hasRate({ group }: Version2Options): boolean {
-  return group?.rate !== undefined;
-}
-
-/** Returns the option of these jobs that needs the newest version of the schema, unless version 1 can store them. */
-export function needOf(jobs: readonly Version2Options[]): Need | undefined {
-  const field = jobs.map(version2Field).find((name) => name !== undefined);
-  if (field === undefined) return undefined;
-  return jobs.some(hasRate) ? ['group.rate', 3] : [field, 2];
-}
-
-function composedField({ group, unique, parent, forChildren }: Version2Options): string | undefined {
-  if (group !== undefined) return 'group';
-  if (unique !== undefined) return 'unique';
-  if (parent !== undefined) return 'parent';
-  return forChildren ? 'forChildren' : undefined;
-}
-
 export function usesComposition(jobs: readonly CheckedJob[]): boolean {
-  return jobs.some((job) => composedField(job) !== undefined);
+  return jobs.some(({ group, unique, parent, forChildren }) => (group ?? unique ?? parent) !== undefined || forChildren);
 }
 
 /** For the application's transaction, where each request for a unique key becomes a job. */

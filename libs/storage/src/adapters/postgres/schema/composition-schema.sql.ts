@@ -1,5 +1,5 @@
 import { DEBOUNCE_GROUP_PREFIX, EMPTIED_PAYLOAD } from '../../../contract/index.js';
-import { NOW, sinceVersion3 } from '../connection/statement.sql.js';
+import { NOW } from '../connection/statement.sql.js';
 
 /*
  * Version 2 of the schema adds groups, unique keys, children, steps, removal and timed pauses. Version 3 adds the times of groups, signals
@@ -21,7 +21,7 @@ export function replacedRunAt(at: string, request: { due: string; isTimestamp: s
 
 /** Whether the trigger acts on a job, so that a change to the job must be followed by a reconciliation. */
 export function isComposed(job: string): string {
-  return `coalesce(${job}.grp, ${job}.parent, ${job}.waits_for, ${job}.unique_key${sinceVersion3(`, ${job}.awaited_signal`)}) IS NOT NULL`;
+  return `coalesce(${job}.grp, ${job}.parent, ${job}.waits_for, ${job}.unique_key, ${job}.awaited_signal) IS NOT NULL`;
 }
 
 /** A job's status in its group (R19). Slots are counted rather than stored, so there is no counter that could drift. */
@@ -83,11 +83,11 @@ CREATE TABLE orchd.hint (
   subject text NOT NULL,
   id bigint PRIMARY KEY DEFAULT nextval('orchd.tick'),
   at bigint NOT NULL DEFAULT ${NOW},
-  -- True if the writer reconciles after its commit. The application's transactions and older processes do not.
+  -- True if the writer reconciles after its commit. The application's transactions do not.
   attended boolean NOT NULL DEFAULT (current_setting('${ATTENDS_HINTS}', true) IS NOT DISTINCT FROM 'on')
 ) WITH (vacuum_truncate = false); -- Truncating would lock the table.`;
 
-/** The columns are nullable and have no defaults, so adding them rewrites no row, and older processes can still insert whole rows. */
+/** The columns are nullable and have no defaults, so adding them rewrites no row. */
 const COLUMNS = `
 ALTER TABLE orchd.job
   ADD grp text COLLATE "C",
@@ -138,7 +138,7 @@ const park = (turn: string): string => `UPDATE orchd.job
 /** A negative turn sorts before all earlier ones. */
 const PARK_IN_FRONT = park(`-nextval('orchd.tick')`);
 
-/** The triggers let all statements, including those of older processes, change composed jobs without knowing about them. */
+/** The triggers let statements change composed jobs without knowing about them. */
 const ON_STATE_CHANGE = `
 CREATE OR REPLACE FUNCTION orchd.on_state_change() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE

@@ -13,8 +13,6 @@ export interface Column<T> {
   readonly name: string;
   readonly type: string;
   readonly encode: (value: T) => unknown;
-  /** The column's default in the table, unless that is NULL. Only needed in {@link STATE_FIELDS}. */
-  readonly initial?: unknown;
 }
 
 export interface Field<T> {
@@ -30,12 +28,11 @@ type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]>
  * clean-up-marks.ts encodes `cleanUp`.
  */
 type Unlisted = 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'children' | 'saved' | 'signals' | 'cleanUp';
-/** The fields that need version 2 or 3 of the schema. */
-type Version2 = keyof typeof COMPOSED_FIELDS | keyof typeof REMOVAL_FIELDS | keyof typeof VERSION_2_STATE | Unlisted;
+type Separate = keyof typeof COMPOSED_FIELDS | Unlisted;
 
 /** `hasNewId` only selects the statement, and the two timing fields are in {@link TIMING_FIELDS}. */
-type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Version2>;
-type StateName = Exclude<keyof JobRecord, OptionName | Version2>;
+type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Separate>;
+type StateName = Exclude<keyof JobRecord, OptionName | Separate>;
 
 /** The fields that are stored as they were enqueued. A new job option goes here. */
 export const OPTION_FIELDS: Fields<MovedJob, OptionName> = {
@@ -57,9 +54,11 @@ export const OPTION_FIELDS: Fields<MovedJob, OptionName> = {
     decode: (row) => ({ baseMs: row.backoff_base, capMs: row.backoff_cap }) as BackoffBounds,
   },
   meta: optionalJson('meta'),
+  removeOnDone: flag('remove_on_done'),
+  removeOnDead: flag('remove_on_dead'),
 };
 
-/** The options that need version 2 of the schema. A row from version 1 lacks their columns. */
+/** The options that only the statements in enqueue-composed.sql.ts store. */
 export const COMPOSED_FIELDS: Fields<JobRecord, 'group' | 'unique' | 'parent'> = {
   group: {
     columns: [
@@ -81,44 +80,19 @@ export const COMPOSED_FIELDS: Fields<JobRecord, 'group' | 'unique' | 'parent'> =
   parent: { ...plain('parent', 'text'), decode: ({ parent }) => (parent ?? undefined) as string | undefined },
 };
 
-/** These options need version 2 as well, but the statements for plain jobs store them. */
-export const REMOVAL_FIELDS: Fields<JobRecord, 'removeOnDone' | 'removeOnDead'> = {
-  removeOnDone: flag('remove_on_done'),
-  removeOnDead: flag('remove_on_dead'),
-};
-
-/** The state that needs version 2 of the schema. `waits_for` keeps its value after a cancellation, and a wait for a key is not reported. */
-export const VERSION_2_STATE: Fields<JobRecord, 'waitsFor' | 'awaitedSignal' | 'emptied'> = {
-  emptied: flag('emptied'),
-  waitsFor: {
-    columns: [{ name: 'waits_for', type: 'text', encode: (reason) => (reason === 'signal' ? undefined : reason) }],
-    decode: ({ state, waits_for: reason, awaited_signal: signal }) => {
-      if (state !== 'delayed' || reason === 'key') return undefined;
-      return signal ? 'signal' : ((reason ?? undefined) as WaitReason | undefined);
-    },
-  },
-  awaitedSignal: {
-    ...plain('awaited_signal', 'text'),
-    decode: ({ state, awaited_signal: signal }) => (state === 'delayed' && signal ? (signal as string) : undefined),
-  },
-};
-
-/** The columns of the fields above that need version 3 of the schema. */
-export const VERSION_3_COLUMNS: readonly string[] = ['grp_rate', 'awaited_signal'];
-
 /** The options that are stored but are not part of a {@link JobRecord}. */
 export const HIDDEN_OPTIONS: Readonly<Record<Exclude<OptionName, keyof JobRecord>, true>> = { fingerprint: true };
 
 /** The fields that the storage maintains. */
 export const STATE_FIELDS: Fields<JobRecord, StateName> = {
-  epoch: plain('epoch', 'bigint', 0),
+  epoch: plain('epoch', 'bigint'),
   state: plain('state', 'text'),
   owner: { ...plain('holder', 'text'), decode: ({ state, holder }) => (state === 'active' ? (holder as string) : undefined) },
-  starts: plain('starts', 'int', 0),
-  attempts: plain('attempts', 'int', 0),
-  requeues: plain('requeues', 'int', 0),
-  releases: plain('releases', 'int', 0),
-  cancelRequested: plain('cancel_requested', 'boolean', false),
+  starts: plain('starts', 'int'),
+  attempts: plain('attempts', 'int'),
+  requeues: plain('requeues', 'int'),
+  releases: plain('releases', 'int'),
+  cancelRequested: plain('cancel_requested', 'boolean'),
   createdAt: plain('created_at', 'bigint'),
   runAt: plain('run_at', 'bigint'),
   startedAt: plain('started_at', 'bigint'),
@@ -129,7 +103,6 @@ export const STATE_FIELDS: Fields<JobRecord, StateName> = {
     'text[]',
     (lines) => lines.map(encodeText),
     (lines) => lines.map(decodeText),
-    [],
   ),
   result: nullableText('result'),
   error: {
@@ -147,8 +120,20 @@ export const STATE_FIELDS: Fields<JobRecord, StateName> = {
     'text[]',
     (errors = []) => errors.map(encodeEarlierError),
     (texts) => (texts.length === 0 ? undefined : texts.map(decodeEarlierError)),
-    [],
   ),
+  emptied: flag('emptied'),
+  // The column keeps its value after a cancellation, and a wait for a key is not reported.
+  waitsFor: {
+    columns: [{ name: 'waits_for', type: 'text', encode: (reason) => (reason === 'signal' ? undefined : reason) }],
+    decode: ({ state, waits_for: reason, awaited_signal: signal }) => {
+      if (state !== 'delayed' || reason === 'key') return undefined;
+      return signal ? 'signal' : ((reason ?? undefined) as WaitReason | undefined);
+    },
+  },
+  awaitedSignal: {
+    ...plain('awaited_signal', 'text'),
+    decode: ({ state, awaited_signal: signal }) => (state === 'delayed' && signal ? (signal as string) : undefined),
+  },
 };
 
 /** Inputs from which the enqueue statements compute `run_at` and `state`. They are not columns of the table. */
@@ -158,23 +143,17 @@ export const TIMING_FIELDS: Fields<CheckedJob, 'delayMs' | 'runAt'> = {
 };
 
 /** Inputs from which the import statement computes `run_at` and `finished_since`. They are not columns of the table. */
-export const MOVED_FIELDS: Fields<MovedJob, Exclude<keyof MovedJob, OptionName | StateName | Version2>> = {
+export const MOVED_FIELDS: Fields<MovedJob, Exclude<keyof MovedJob, OptionName | StateName | Separate>> = {
   delayMs: wholeMs('delay'),
   finishedForMs: wholeMs('age'),
 };
 
-function plain<T>(name: string, type: string, initial?: T): Field<T> {
-  return { columns: [{ name, type, initial, encode: (value) => value }], decode: (row) => row[name] as T };
+function plain<T>(name: string, type: string): Field<T> {
+  return { columns: [{ name, type, encode: (value) => value }], decode: (row) => row[name] as T };
 }
 
-function converted<T, Stored>(
-  name: string,
-  type: string,
-  encode: (value: T) => Stored,
-  decode: (stored: Stored) => T,
-  initial?: Stored,
-): Field<T> {
-  return { columns: [{ name, type, initial, encode }], decode: (row) => decode(row[name] as Stored) };
+function converted<T, Stored>(name: string, type: string, encode: (value: T) => Stored, decode: (stored: Stored) => T): Field<T> {
+  return { columns: [{ name, type, encode }], decode: (row) => decode(row[name] as Stored) };
 }
 
 function flag(name: string): Field<true | undefined> {

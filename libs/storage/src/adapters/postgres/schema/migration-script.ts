@@ -4,7 +4,7 @@ import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js';
 import { grants, LOCK_SCHEMAS } from './migrations.js';
 import { copyPrivileges } from './objects.sql.js';
-import { CLEAN_UP_VERSION, READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
+import { MAX_DATA_VERSION, READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
 import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 
 const when = (condition: string, ...statements: string[]): string =>
@@ -28,7 +28,10 @@ export function migrationScript(schema: string, grantTo?: string): string {
     `PERFORM pg_advisory_xact_lock(hashtextextended('orchd.upgrade', 0));`,
     when(`to_regnamespace(${name}) IS NULL`, `CREATE SCHEMA ${schema}`),
     when(`NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = ${name}::regnamespace)`, VERSION_1),
-    `IF (SELECT version > ${CLEAN_UP_VERSION} FROM orchd.format) THEN RAISE 'the schema ${schema} was written by a newer orchd'; END IF;`,
+    `IF (SELECT version > ${MAX_DATA_VERSION} FROM orchd.format) THEN RAISE 'the schema ${schema} was written by a newer orchd'; END IF;`,
+    when(`to_regclass('orchd.hint') IS NULL`, START_UPGRADE_TO_2),
+    when(isBelow(2), ...BUILD_INDEXES, SET_VERSION_2),
+    when(isBelow(3), UPGRADE_TO_3),
     ...ADDITIONS.map((added) =>
       when(
         `NOT EXISTS (SELECT FROM ${objects} WHERE kind = '${added.kind}' AND name = '${added.name}')`,
@@ -36,9 +39,6 @@ export function migrationScript(schema: string, grantTo?: string): string {
         copyPrivileges([added]),
       ),
     ),
-    when(`to_regclass('orchd.hint') IS NULL`, START_UPGRADE_TO_2),
-    when(isBelow(2), ...BUILD_INDEXES, SET_VERSION_2),
-    when(isBelow(3), UPGRADE_TO_3),
   ];
   return `-- Creates the schema ${schema}, or upgrades it to version ${SCHEMA_VERSION}. It is safe to run this script again.
 BEGIN ISOLATION LEVEL READ COMMITTED;

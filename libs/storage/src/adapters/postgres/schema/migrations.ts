@@ -7,8 +7,8 @@ import { inSchema } from '../connection/statement.sql.js';
 import { DEFAULT_SCHEMA, type Database, type SchemaMigration } from '../postgres-options.js';
 import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
-import { upgradeSchema } from './schema-upgrade.js';
-import { CLEAN_UP_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import { upgradeSchema, type UpgradeWait } from './schema-upgrade.js';
+import { MAX_DATA_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
 import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 import { MIGRATED_VERSIONS } from '../../../moving/storage-site.js';
 import { assertNotMigrated } from '../moving/marker.js';
@@ -17,11 +17,6 @@ export interface PreparedServer {
   readonly facts: ServerFacts;
   /** False behind a pooler, unless the URL declares session mode. */
   readonly ownsSession: boolean;
-  readonly format: FormatRow;
-  /** Whether the schema needs an upgrade that this user may perform. */
-  readonly mayUpgrade: boolean;
-  /** The additions that this user may not create. */
-  readonly missing: readonly Addition[];
 }
 
 export const LOCK_SCHEMAS = `SELECT pg_advisory_xact_lock(hashtextextended('orchd.schema', 0))`;
@@ -37,37 +32,42 @@ SELECT relname AS name FROM pg_class WHERE relnamespace = $1::regnamespace AND C
   ELSE false END
 ORDER BY relname`;
 
-export function migrateCommand(schema: string): string {
+function migrateCommand(schema: string): string {
   return `orchd postgres migrate${schema === DEFAULT_SCHEMA ? '' : ` --postgres-schema ${schema}`}`;
 }
 
-/** Checks the server and creates the schema if necessary. If the user lacks a privilege, the error gives the command that grants it. */
-export function prepareSchema(database: Database): Promise<PreparedServer> {
+/**
+ * Checks the server, and creates or upgrades the schema if necessary. If the user may not do that or lacks a privilege, the error gives the
+ * command to run.
+ */
+export function prepareSchema(database: Database, wait: UpgradeWait): Promise<PreparedServer> {
   return onServer(database, async (client, facts) => {
     const { user } = facts;
     const { schema } = database;
     const command = migrateCommand(schema);
+    const mayNotChange = (version: number): Error => {
+      const problem = version < SCHEMA_VERSION ? `has version ${version}, this orchd needs ${SCHEMA_VERSION}` : 'is out of date';
+      return setupError(`the schema ${schema} ${problem}, and the user ${user} may not change it; run as its owner: ${command}`);
+    };
     let version: number | null = null;
     try {
       version = await versionOf(client, schema);
       if (version === null || version === 0) await create(client, schema);
-      const { rows } = await client.query<{ name: string }>(MISSING_PRIVILEGES, [schema]);
-      if (rows.length === 0) {
-        const format = await readFormat(client, schema);
-        if (format.version > MIGRATED_VERSIONS) await assertNotMigrated(client, schema);
-        const mayUpgrade = format.schema_version < SCHEMA_VERSION && (await ownsTables(client, schema));
-        const missing = await addIfAllowed(client, schema);
-        return { facts, ownsSession: await setUpOwnSession(client, database), format, mayUpgrade, missing };
+      if ((await client.query(MISSING_PRIVILEGES, [schema])).rows.length === 0) {
+        await assertNotMigrated(client, schema);
+        if (version && (version < SCHEMA_VERSION || (await missingAdditions(client, schema)).length > 0)) {
+          if (!(await ownsTables(client, schema))) throw mayNotChange(version);
+          if (version < SCHEMA_VERSION) await upgradeSchema(client, database, wait);
+          await create(client, schema);
+        }
+        return { facts, ownsSession: await setUpOwnSession(client, database) };
       }
     } catch (error) {
       if (sqlState(error) !== PERMISSION_DENIED) throw error;
-      if (version === null && !(await exists(client, schema))) {
+      if (version !== null) throw mayNotChange(version);
+      if (!(await exists(client, schema))) {
         const remedy = `run as a superuser: CREATE SCHEMA ${schema} AUTHORIZATION "${user}"`;
         throw setupError(`the database ${facts.database} has no schema ${schema}, and the user ${user} may not create it; ${remedy}`);
-      }
-      if (version === 0) {
-        const problem = `has version ${version}, this orchd needs ${SCHEMA_VERSION}, and the user ${user} may not change it`;
-        throw setupError(`the schema ${schema} ${problem}; run as its owner: ${command}`);
       }
     }
     throw setupError(`the user ${user} lacks privileges on the schema ${schema}; run as its owner: ${command} --grant ${user}`);
@@ -75,12 +75,18 @@ export function prepareSchema(database: Database): Promise<PreparedServer> {
 }
 
 /** Creates or upgrades the schema. The role `grantTo` is allowed to use the tables, but not to alter them. */
-export async function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
-  const { before, added } = await onServer(database, (client) => create(client, database.schema, grantTo));
-  if (before && before < SCHEMA_VERSION) await upgradeSchema(database);
-  // Migrations take turns, because a GRANT fails if the table is altered at the same time.
-  if (before) await onServer(database, (client) => client.query(`${LOCK_SCHEMAS}; ${inSchema(TUNE_VACUUM, database.schema)}`));
-  return { before, after: Math.max(before ?? 0, SCHEMA_VERSION), ...(before && added.length > 0 && { added }) };
+export function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
+  return onServer(database, async (client) => {
+    const { schema } = database;
+    const found = await versionOf(client, schema);
+    // The additions only work on the current version, so the upgrade comes first.
+    if (found && found < SCHEMA_VERSION) await upgradeSchema(client, database);
+    const created = await create(client, schema, grantTo);
+    const before = found ?? created.before;
+    // Migrations take turns, because a GRANT fails if the table is altered at the same time.
+    if (before) await client.query(`${LOCK_SCHEMAS}; ${inSchema(TUNE_VACUUM, schema)}`);
+    return { before, after: Math.max(before ?? 0, SCHEMA_VERSION), ...(before && created.added.length > 0 && { added: created.added }) };
+  });
 }
 
 /**
@@ -107,19 +113,6 @@ SET LOCAL idle_in_transaction_session_timeout = ${STATEMENT_TIMEOUT_MS}`);
   } catch (error) {
     await client.query('ROLLBACK').catch(() => undefined);
     throw error;
-  }
-}
-
-/** Resolves with the additions that are still missing, because this user may not create them. */
-async function addIfAllowed(client: pg.Client, schema: string): Promise<readonly Addition[]> {
-  const missing = await missingAdditions(client, schema);
-  if (missing.length === 0 || !(await ownsTables(client, schema))) return missing;
-  try {
-    await create(client, schema);
-    return [];
-  } catch (error) {
-    if (sqlState(error) !== PERMISSION_DENIED) throw error;
-    return missing;
   }
 }
 
@@ -178,6 +171,6 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
     if (!VERSION_1_RELATIONS.every((name) => relations.has(name))) throw setupError(notOurs);
     await client.query(inSchema('INSERT INTO orchd.format VALUES (1) ON CONFLICT DO NOTHING', schema));
   }
-  if ((version ?? 1) % MIGRATED_VERSIONS <= CLEAN_UP_VERSION) return (await readFormat(client, schema)).schema_version;
-  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${CLEAN_UP_VERSION}`);
+  if ((version ?? 1) % MIGRATED_VERSIONS <= MAX_DATA_VERSION) return (await readFormat(client, schema)).schema_version;
+  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${MAX_DATA_VERSION}`);
 }

@@ -26,12 +26,7 @@ BEGIN
 END $$`;
 }
 
-/**
- * A table or function that older versions of orchd can ignore, so that it does not raise the schema's version (ADR 0041). It must work on
- * every version of the schema, and only an upgrade of the schema may change it after its release.
- */
+/** A table or function that the previous release can ignore, so that adding it does not raise the schema's version (ADR 0041). */
 export interface Addition extends SchemaObject {
   readonly sql: string;
-  /** What happens while the object is missing. It is part of a warning. */
-  readonly withoutIt: string;
 }

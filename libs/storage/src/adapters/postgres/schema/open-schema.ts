@@ -11,7 +11,8 @@ import type { Database } from '../postgres-options.js';
 import { LIST_OBJECTS } from './additions.sql.js';
 import { additionsNotIn, MISSING_PRIVILEGES, prepareSchema, type PreparedServer } from './migrations.js';
 import type { SchemaObject } from './objects.sql.js';
-import { CLEAN_UP_VERSION, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import type { UpgradeWait } from './schema-upgrade.js';
+import { MAX_DATA_VERSION, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
 
 export interface OpenedServer extends PreparedServer {
   /** The connection that made the checks, if it is still open. The caller takes it over. */
@@ -21,7 +22,7 @@ export interface OpenedServer extends PreparedServer {
 }
 
 /** Checks the server and the schema in one round trip. If anything is missing or unusual, `prepareSchema` fixes or reports it. */
-export async function openSchema(database: Database): Promise<OpenedServer> {
+export async function openSchema(database: Database, wait: UpgradeWait): Promise<OpenedServer> {
   const client = await connectClient(database);
   let server: OpenedServer | null = null;
   try {
@@ -32,7 +33,7 @@ export async function openSchema(database: Database): Promise<OpenedServer> {
     // The session may already have orchd's timeouts, which do not suit a migration.
     if (server === null) await closeClient(client);
   }
-  return server ?? prepareSchema(database);
+  return server ?? prepareSchema(database, wait);
 }
 
 async function checkAtOnce(client: pg.Client, database: Database): Promise<OpenedServer | null> {
@@ -47,7 +48,7 @@ async function checkAtOnce(client: pg.Client, database: Database): Promise<Opene
   ])) as [[ServerFacts], FormatRow[], unknown[], SchemaObject[], unknown[], unknown[]];
   checkServer(facts);
   // The MIGRATED marker also raises the version above the supported ones.
-  const isCurrent = format !== undefined && format.version <= CLEAN_UP_VERSION && format.schema_version >= SCHEMA_VERSION;
+  const isCurrent = format !== undefined && format.version <= MAX_DATA_VERSION && format.schema_version >= SCHEMA_VERSION;
   if (!isCurrent || forbidden.length > 0 || additionsNotIn(objects).length > 0) return null;
-  return { client, facts, ownsSession: ownSession.length > 0, isQuiet: quiet.length > 0, format, mayUpgrade: false, missing: [] };
+  return { client, facts, ownsSession: ownSession.length > 0, isQuiet: quiet.length > 0 };
 }

@@ -1,9 +1,7 @@
 import type { CheckedJob, JobRecord, MovedJob } from '../../../contract/index.js';
 import { CLEAN_UP_SKIPPED, cleanUpColumns, withCleanUp } from './clean-up-marks.js';
 import { COMPOSED_FIELDS, HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS } from './job-fields.js';
-import { REMOVAL_FIELDS, VERSION_2_STATE, VERSION_3_COLUMNS } from './job-fields.js';
 import type { Column, Field, JobRow } from './job-fields.js';
-import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import { encodeText } from './text-codec.js';
 
 /** Lists the columns of some fields. Their encoders take a whole job. */
@@ -13,24 +11,15 @@ function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): 
   );
 }
 
-const VERSION_1_FIELDS = { ...OPTION_FIELDS, ...STATE_FIELDS };
-const VERSION_2_FIELDS = { ...COMPOSED_FIELDS, ...REMOVAL_FIELDS, ...VERSION_2_STATE };
-const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...VERSION_1_FIELDS, ...VERSION_2_FIELDS, ...MOVED_FIELDS });
-
-/** Joins the names of columns, and tags those that need version 3 of the schema. */
-export function columnList(names: readonly string[], prefix = ''): string {
-  const older = names.filter((name) => !VERSION_3_COLUMNS.includes(name));
-  const newer = names.filter((name) => VERSION_3_COLUMNS.includes(name));
-  return older.map((name) => prefix + name).join(', ') + newer.map((name) => sinceVersion3(`, ${prefix}${name}`)).join('');
-}
+const JOB_FIELDS = { ...OPTION_FIELDS, ...COMPOSED_FIELDS, ...STATE_FIELDS };
+const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...JOB_FIELDS, ...MOVED_FIELDS });
 
 function selectList(omitted: readonly string[]): string {
-  const list = (fields: Record<string, { readonly columns: readonly { readonly name: string }[] }>, ...others: string[]): string => {
-    const names = Object.entries(fields).flatMap(([key, { columns }]) => (key in HIDDEN_OPTIONS ? [] : columns.map(({ name }) => name)));
-    const selected = [...names, ...others].filter((name) => !omitted.includes(name));
-    return columnList(selected, 'job.');
-  };
-  return list(VERSION_1_FIELDS) + sinceVersion2(`, ${list(VERSION_2_FIELDS, 'real_run_at')}`);
+  const names = Object.entries(JOB_FIELDS).flatMap(([key, { columns }]) => (key in HIDDEN_OPTIONS ? [] : columns.map(({ name }) => name)));
+  return [...names, 'real_run_at']
+    .filter((name) => !omitted.includes(name))
+    .map((name) => `job.${name}`)
+    .join(', ');
 }
 
 /** The select list that {@link decodeJob} reads. */
@@ -40,12 +29,10 @@ const NULL_AFTER_CLAIM = ['finished_at', 'progress', 'result', 'waits_for', 'awa
 /** Omits the columns that are always null in a job that has just been claimed. Each column costs time on the server and in the driver. */
 export const CLAIMED_JOB_COLUMNS = selectList(NULL_AFTER_CLAIM);
 
-const OPTION_COLUMNS = columnsOf<CheckedJob>({ ...OPTION_FIELDS, ...REMOVAL_FIELDS });
-const namesOf = (columns: readonly { readonly name: string }[]): string => columns.map(({ name }) => name).join(', ');
+const OPTION_COLUMNS = columnsOf<CheckedJob>(OPTION_FIELDS);
 
 /** The columns that an enqueue copies into the table. */
-export const OPTION_LIST =
-  namesOf(columnsOf<CheckedJob>(OPTION_FIELDS)) + sinceVersion2(`, ${namesOf(columnsOf<CheckedJob>(REMOVAL_FIELDS))}`);
+export const OPTION_LIST = OPTION_COLUMNS.map(({ name }) => name).join(', ');
 
 /** Everything that an enqueue sends for a job. */
 export const NEW_JOB_COLUMNS = [...OPTION_COLUMNS, ...columnsOf<CheckedJob>(TIMING_FIELDS)];
@@ -61,16 +48,18 @@ export const COMPOSED_JOB_COLUMNS: readonly Column<CheckedJob>[] = [
   { name: 'replace_ms', type: 'bigint', encode: ({ unique }) => unique?.replace?.maxDelayMs },
 ];
 
-/** The table's defaults, for a row that is built outside the table. */
-export const INITIAL_VALUES: JobRow = Object.fromEntries(columnsOf<JobRecord>(STATE_FIELDS).map(({ name, initial }) => [name, initial]));
-
 type OptionalName = { [K in keyof JobRecord]-?: undefined extends JobRecord[K] ? K : never }[keyof JobRecord];
 
 const OPTIONAL_FIELDS = Object.entries({
   meta: OPTION_FIELDS.meta,
+  removeOnDone: OPTION_FIELDS.removeOnDone,
+  removeOnDead: OPTION_FIELDS.removeOnDead,
+  ...COMPOSED_FIELDS,
   owner: STATE_FIELDS.owner,
   earlierErrors: STATE_FIELDS.earlierErrors,
-  ...VERSION_2_FIELDS,
+  emptied: STATE_FIELDS.emptied,
+  waitsFor: STATE_FIELDS.waitsFor,
+  awaitedSignal: STATE_FIELDS.awaitedSignal,
 } satisfies Record<Exclude<OptionalName, 'children' | 'cleanUp'>, unknown>);
 
 /** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */

@@ -4,13 +4,10 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import pg from 'pg';
-import { SAVED_KINDS, type JobRecord, type NewJob } from '../../../contract/index.js';
-import { moving } from '../../../testing/chapters/moving.js';
-import { rate } from '../../../testing/chapters/rate.js';
-import { walk } from '../../../testing/chapters/walk.js';
-import { runCase } from '../../../testing/kit-case.js';
+import { SAVED_KINDS, type NewJob } from '../../../contract/index.js';
 import { migrationScript } from './migration-script.js';
 import { migrateSchema } from './migrations.js';
+import { inSchema } from '../connection/statement.sql.js';
 import { hasPgBouncer, PgBouncer } from '../connection/pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
@@ -31,12 +28,12 @@ ORDER BY 1`;
 
 describePostgres('the versions of the schema', () => {
   let server: PostgresServer;
-  let current: unknown[];
+  let current: string[];
   let schema = 'case_0';
   let cases = 0;
   const toClose: (() => Promise<unknown>)[] = [];
 
-  const definitions = async (): Promise<unknown[]> => {
+  const definitions = async (): Promise<string[]> => {
     const rows = (await server.do(DEFINITIONS.replaceAll("'golden", `'${schema}`))) as { text: string }[];
     return rows.map(({ text }) => text.replaceAll(`${schema}.`, 'golden.')).sort();
   };
@@ -66,9 +63,18 @@ describePostgres('the versions of the schema', () => {
       GRANT ALL ON ALL SEQUENCES IN SCHEMA ${schema} TO app`);
   }
 
-  async function open(url = server.url(), warnings: string[] = []): Promise<PostgresStorageAdapter> {
-    const adapter = new PostgresStorageAdapter({ url, schema, warn: (message) => warnings.push(message) });
+  function create(url = server.url(), warnings: string[] = []): PostgresStorageAdapter {
+    const adapter = new PostgresStorageAdapter({
+      url,
+      schema,
+      warn: (...logged) => warnings.push(JSON.stringify(logged)),
+    });
     toClose.push(() => adapter.close());
+    return adapter;
+  }
+
+  async function open(url?: string): Promise<PostgresStorageAdapter> {
+    const adapter = create(url);
     await adapter.open();
     return adapter;
   }
@@ -86,12 +92,10 @@ describePostgres('the versions of the schema', () => {
   }
 
   const format = () => server.do(`SELECT * FROM ${schema}.format`);
-  const upgraded = () => until(`SELECT FROM ${schema}.format WHERE to_jsonb(format) ->> 'schema_version' = '3'`);
 
   it.each([1, 2, 3])('reads everything that was stored in version %d, whose tables then equal new ones', async (version) => {
     await restore(version);
     const adapter = await open();
-    await upgraded();
     const { jobs: listed } = await adapter.list();
     const saved = await Promise.all(SAVED_KINDS.map(async (of) => (await adapter.saved('parent', { of })).values));
     // Version 1 stored the owner of an active job, but did not return it.
@@ -100,7 +104,28 @@ describePostgres('the versions of the schema', () => {
     expect({ jobs, saved: saved.flat(), schedules: await adapter.schedules(), queues: await adapter.queues(), ...added }).toEqual(
       JSON.parse(golden(`schema-${version}.json`)),
     );
-    expect(await definitions()).toEqual(current);
+    // Version 3 needs no upgrade, so it keeps the insert function that it was stored with.
+    const isCompared = (text: string): boolean => version < 3 || !text.startsWith('CREATE OR REPLACE FUNCTION golden.insert_jobs');
+    expect((await definitions()).filter(isCompared)).toEqual(current.filter(isCompared));
+  });
+
+  it.each([1, 2, 3])('stores every option in a transaction with the insert function that version %d ends up with', async (version) => {
+    await restore(version);
+    const adapter = await open();
+    const transaction = await begin('');
+    const group = { key: 'rated', limit: 1, rate: { jobs: 2, perMs: 1000 } };
+    const options: Partial<NewJob>[] = [
+      {},
+      { id: 'own-id' },
+      { removeOnDone: true },
+      { removeOnDead: true, dedupeKey: 'removed' },
+      { group: { key: 'unrated', limit: 1 }, removeOnDone: true },
+      { group },
+    ];
+    const ids: string[] = [];
+    for (const option of options) ids.push((await adapter.enqueue([{ ...JOB, ...option }], { transaction }))[0]!.id);
+    await transaction.query('COMMIT');
+    expect(await Promise.all(ids.map((id) => adapter.get(id)))).toMatchObject(options);
   });
 
   function psql(script: string): Promise<unknown> {
@@ -141,140 +166,51 @@ describePostgres('the versions of the schema', () => {
 
   it('continues the groups and parents that were stored in version 2', async () => {
     await restore(2);
-    const warnings: string[] = [];
-    const adapter = await open(server.url('app'), warnings);
-    expect(warnings).toContainEqual(expect.stringMatching(/has version 3, .* orchd postgres migrate/));
+    const adapter = await open();
     for (const id of ['holder', 'child']) await adapter.cancel(id);
     expect([await adapter.get('parked'), await adapter.get('parent')]).toMatchObject([{ state: 'ready' }, { state: 'ready' }]);
   });
 
-  it.each<[string, (adapter: PostgresStorageAdapter) => Promise<unknown>]>([
-    ['a group', (adapter) => adapter.enqueue([IN_GROUP])],
-    [
-      'a unique key in a transaction',
-      async (adapter) => adapter.enqueue([{ ...JOB, unique: { key: 'k' } }], { transaction: await begin('') }),
-    ],
-    ['a step', async (adapter) => adapter.save((await adapter.list({ queue: 'new' })).jobs[0]!, 'step', '')],
-    ['a wait for children', async (adapter) => adapter.release((await adapter.list({ queue: 'new' })).jobs[0]!, { forChildren: true })],
-    ['a removal option', (adapter) => adapter.enqueue([{ ...JOB, removeOnDead: true }])],
-    ['an ack with removal', async (adapter) => adapter.ack((await adapter.list({ queue: 'new' })).jobs[0]!, null, { remove: true })],
-    ['a timed pause', (adapter) => adapter.pause('new', { forMs: 1000 })],
-    ['an extended schedule', (adapter) => adapter.changeSchedule({ name: 'user:1', expected: null, next: { text: 'text', dueAt: 1 } })],
-  ])('stays readable for version 1 until the first use of %s', async (_, use) => {
-    await restore(1);
-    expect(await migrateSchema({ url: server.url(), schema })).toEqual({ before: 1, after: 3, added: expect.arrayContaining(['record']) });
-    const adapter = await open(server.url('app'));
-    await adapter.enqueue([JOB]);
-    await adapter.claim({ queue: 'new', limit: 1, owner: 'spec', leaseMs: 60_000, maxActive: 1 });
-    await adapter.changeRecord({ kind: 'spec', name: 'name', text: 'text', durable: true });
-    await adapter.redrive('cancelled');
-    await adapter.updateJob('cancelled', { payload: 'new', priority: 1, runAt: Number.MAX_SAFE_INTEGER });
-    await adapter.deleteJob('cancelled');
-    expect(await format()).toEqual([{ version: 1, schema_version: 3 }]);
-    await use(adapter);
-    expect(await format()).toEqual([{ version: 2, schema_version: 3 }]);
-  });
-
-  it.each(['COMMIT', 'ROLLBACK'])('does not wait for a first use from SQL, and raises the version after its %s', async (end) => {
-    schema = `case_${++cases}`;
-    const adapter = await open();
-    await adapter.enqueue([JOB, JOB]);
-    const [stepping, acked] = await adapter.claim({ queue: 'new', limit: 2, owner: 'spec', leaseMs: 600_000 });
-    const transaction = await begin(`SELECT ${schema}.enqueue('noop', group_key => 'acme')`);
+  it.each<[string, number, string]>([
+    ['has version 1, this orchd needs 3', 1, ''],
+    ['has version 2, this orchd needs 3', 2, ''],
+    ['is out of date', 3, 'TABLE orchd.record'],
+    ['is out of date', 3, 'FUNCTION orchd.insert_jobs'],
+    ['is out of date', 3, 'FUNCTION orchd.enqueue'],
+  ])('only opens for a role without ownership after a migration if it %s (version %d, dropped: %j)', async (problem, version, dropped) => {
+    await restore(version);
+    if (dropped !== '') await server.do(inSchema(`DROP ${dropped}`, schema));
+    const before = await definitions();
+    const adapter = create(server.url('app'));
+    await expect(adapter.open()).rejects.toMatchObject({
+      code: 'storage_unavailable',
+      message: `the schema ${schema} ${problem}, and the user app may not change it; run as its owner: orchd postgres migrate --postgres-schema ${schema}`,
+    });
+    expect(await definitions()).toEqual(before);
+    // The role must not depend on the default that lets everyone call a new function.
+    await server.do('ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC');
+    toClose.push(() => server.do('ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO PUBLIC'));
+    expect(await migrateSchema({ url: server.url(), schema })).toMatchObject({ before: version, after: 3 });
+    await adapter.open();
+    const transaction = await begin(`SET LOCAL ROLE app; SELECT ${schema}.enqueue('noop', id => 'from-sql')`);
     await adapter.enqueue([IN_GROUP], { transaction });
-    await adapter.save(stepping!, 'step', '', { transaction });
-    await adapter.ack(acked!, null, { transaction, remove: true });
-    await adapter.enqueue([IN_GROUP]);
-    expect(await format()).toMatchObject([{ version: 1 }]);
-    await transaction.query(end);
-    while ((await server.do(`SELECT FROM ${schema}.format WHERE version = 2`)).length === 0) await adapter.checkHealth();
+    await transaction.query('COMMIT');
+    expect(await adapter.signal('from-sql', 'go', '')).toBe(true);
+    await adapter.changeRecord({ kind: 'spec', name: 'name', text: 'shared' });
+    expect(await (await open()).listRecords('spec')).toMatchObject([{ text: 'shared' }]);
   });
 
-  it('rejects a signal in the transaction that delays the upgrade of version 2, and accepts it afterwards', async () => {
-    await restore(2);
-    const transaction = await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
-    const adapter = await open();
-    await expect(adapter.signal('ready', 'go', '', { transaction })).rejects.toMatchObject({ code: 'storage_unavailable' });
-    expect(await adapter.enqueue([IN_GROUP], { transaction })).toMatchObject([{ created: true }]);
-    await transaction.query('COMMIT');
-    await upgraded();
+  it('gets a missing addition when its owner opens it', async () => {
+    await restore(3);
+    await server.do(`DROP FUNCTION ${schema}.insert_jobs; DROP TABLE ${schema}.record`);
+    await open();
     expect(await definitions()).toEqual(current);
-    expect(await adapter.signal('ready', 'go', '', { transaction: await begin('') })).toBe(true);
   });
 
-  const USES_OF_3: [string, (adapter: PostgresStorageAdapter, job: JobRecord) => Promise<unknown>][] = [
-    ['group.rate', (adapter) => adapter.enqueue([{ ...JOB, group: { key: 'acme', limit: 1, rate: { jobs: 1, perMs: 1 } } }])],
-    ['holdGroup', (adapter, job) => adapter.release(job, { holdGroup: true, inMs: 1 })],
-    ['key', (adapter) => adapter.pauseGroup('new', 'acme')],
-    ['name', (adapter, job) => adapter.signal(job.id, 'go', '')],
-    ['forSignal', (adapter, job) => adapter.release(job, { forSignal: { name: 'go', seen: 0 } })],
-  ];
-
-  it.each(USES_OF_3)('needs version 3 for %s, and stays readable for version 2 until that is first used', async (field, use) => {
-    await restore(2);
-    const adapter = await open(server.url('app'));
-    await adapter.enqueue([IN_GROUP, IN_GROUP]);
-    const [job] = await adapter.claim({ queue: 'new', limit: 1, owner: 'spec', leaseMs: 60_000 });
-    const useHarmlessly = async (): Promise<string | undefined> => {
-      await adapter.resumeGroup('new', 'acme');
-      expect([await adapter.signals(job!.id), await adapter.groups('new')]).toMatchObject([[], { groups: [{ waiting: 1, slots: 1 }] }]);
-      await adapter.save(job!, 'step', '', { note: 'note' });
-      return (await adapter.saved(job!.id, { of: 'steps' })).values[0]!.note;
-    };
-    expect(await useHarmlessly()).toBeUndefined();
-    await expect(use(adapter, job!)).rejects.toMatchObject({ field, message: expect.stringContaining('orchd postgres migrate') });
-    await migrateSchema({ url: server.url(), schema });
-    await expect(adapter.signal('missing', 'go', '')).rejects.toMatchObject({ code: 'not_found' });
-    expect([await useHarmlessly(), await format()]).toEqual(['note', [{ version: 2, schema_version: 3 }]]);
-    await use(adapter, job!);
-    expect(await format()).toEqual([{ version: 3, schema_version: 3 }]);
-  });
-
-  it('works on version 1 for a role that may not upgrade it', async () => {
-    for (const kitCase of [walk.cases[0]!, moving.cases[0]!, rate.cases[0]!]) {
-      await restore(1);
-      await server.do(`TRUNCATE ${schema}.job, ${schema}.paused`);
-      const adapter = new PostgresStorageAdapter({ url: server.url('app'), schema });
-      const reopen = () => adapter.close().then(() => open(server.url('app')));
-      const fixture = { adapter, dispose: () => adapter.close(), advance: (ms: number) => setTimeout(ms), reopen, crash: reopen };
-      await runCase(kitCase, { create: () => fixture });
-    }
-  });
-
-  it('gives that role the remedy for the new options, and accepts them after the upgrade without a restart', async () => {
+  it('reports the command to a role that owns the tables, but may not create objects in the schema', async () => {
     await restore(1);
-    const warnings: string[] = [];
-    const adapter = await open(server.url('app'), warnings);
-    const message = expect.stringContaining(`run as its owner: orchd postgres migrate --postgres-schema ${schema}`);
-    const transaction = await begin('SET LOCAL ROLE app');
-    for (const options of [{}, { transaction }])
-      await expect(adapter.enqueue([IN_GROUP], options)).rejects.toMatchObject({ code: 'invalid_argument', field: 'group', message });
-    for (const created of [true, false])
-      expect(await adapter.enqueue([{ ...JOB, id: 'plain', fingerprint: 'same' }], { transaction })).toMatchObject([{ created }]);
-    await transaction.query('COMMIT');
-    const [job] = await adapter.claim({ queue: 'new', limit: 1, owner: 'spec', leaseMs: 60_000 });
-    await expect(adapter.save(job!, 'step', '')).rejects.toMatchObject({ message });
-    await adapter.ack(job!, null, { transaction: await begin('') });
-    await toClose.pop()!();
-    expect([await adapter.getByKey('noop', 'key'), (await adapter.saved('plain', { of: 'steps' })).values]).toEqual([null, []]);
-    for (let i = 0; i < 2; i++) await migrateSchema({ url: server.url(), schema });
-    expect(await adapter.enqueue([IN_GROUP, IN_GROUP])).toMatchObject([{ state: 'ready' }, { state: 'delayed' }]);
-    const missing = ['record', 'insert_jobs', 'enqueue'].map((name): unknown => expect.stringContaining(`${schema}.${name} is missing`));
-    expect(warnings).toEqual([...missing, message]);
-  });
-
-  it('keeps the records of that role in its process until the owner has added the table', async () => {
-    await restore(1);
-    const [before, other] = [await open(server.url('app')), await open(server.url('app'))];
-    await before.changeRecord({ kind: 'spec', name: 'name', text: 'local' });
-    expect([before.capabilities.records, await before.listRecords('spec'), await other.listRecords('spec')]).toMatchObject([
-      false,
-      [{ text: 'local' }],
-      [],
-    ]);
-    const [owner, after] = [await open(), await open(server.url('app'))];
-    await after.changeRecord({ kind: 'spec', name: 'name', text: 'shared' });
-    expect([after.capabilities.records, await owner.listRecords('spec')]).toMatchObject([true, [{ text: 'shared' }]]);
+    await server.do(`ALTER TABLE ${schema}.job OWNER TO app`);
+    await expect(open(server.url('app'))).rejects.toThrow('may not change it; run as its owner: orchd postgres migrate');
   });
 
   it.each(hasPgBouncer ? ['directly', 'behind PgBouncer'] : ['directly'])(
@@ -283,36 +219,73 @@ describePostgres('the versions of the schema', () => {
       await restore(1);
       const pooler = how === 'directly' ? null : await PgBouncer.start(server, 'transaction');
       if (pooler !== null) toClose.push(() => pooler.stop());
-      const warnings: string[] = [];
-      await Promise.all(Array.from({ length: 4 }, () => open(pooler?.url, warnings)));
-      await upgraded();
+      const versionAfterOpening = async (): Promise<unknown> => open(pooler?.url).then(format);
+      const versions = await Promise.all(Array.from({ length: 4 }, versionAfterOpening));
+      expect(versions).toMatchObject(Array(4).fill([{ schema_version: 3 }]));
       expect(await definitions()).toEqual(current);
-      expect(warnings.filter((warning) => warning.includes('failed'))).toEqual([]);
     },
   );
 
-  it('starts and accepts jobs while an open transaction delays the upgrade', async () => {
-    await restore(1);
-    const transaction = await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
-    const adapter = await open();
-    expect(await adapter.enqueue([JOB])).toMatchObject([{ state: 'ready' }]);
-    await expect(adapter.enqueue([IN_GROUP])).rejects.toMatchObject({
-      code: 'storage_unavailable',
-      message: expect.stringContaining('until the upgrade'),
+  describe.each([1, 2])('while an open transaction delays the upgrade of version %d', (version) => {
+    let transaction: pg.Client;
+    let adapter: PostgresStorageAdapter;
+    let opening: Promise<void>;
+    let warnings: string[];
+
+    beforeEach(async () => {
+      await restore(version);
+      transaction = await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
+      adapter = create(server.url(), (warnings = []));
+      opening = adapter.open();
+      await until(`SELECT FROM pg_locks WHERE relation = '${schema}.job'::regclass AND NOT granted`);
     });
-    await transaction.query('COMMIT');
-    await upgraded();
-    expect(await adapter.enqueue([IN_GROUP])).toMatchObject([{ state: 'ready' }]);
+
+    it('reports why it is waiting, lets others write, and opens after the commit', async () => {
+      const reason = expect.stringContaining(`the schema ${schema} is being upgraded`);
+      expect([adapter.health(), warnings]).toMatchObject([{ state: 'opening', reason }, [reason]]);
+      await server.do(`UPDATE ${schema}.job SET priority = priority`);
+      await transaction.query('COMMIT');
+      await opening;
+      expect(adapter.health()).toMatchObject({ state: 'open', writable: true });
+      expect(await adapter.enqueue([IN_GROUP])).toMatchObject([{ state: 'ready' }]);
+    });
+
+    it('stops waiting when it is closed, and can be opened again', async () => {
+      const message = `the storage was closed while it was waiting for the upgrade of the schema ${schema}`;
+      await Promise.all([expect(opening).rejects.toMatchObject({ code: 'storage_unavailable', message }), adapter.close()]);
+      await transaction.query('COMMIT');
+      await adapter.open();
+      expect(await definitions()).toEqual(current);
+    });
   });
 
-  it.each(['its connection is terminated', 'its process stops'])('finishes an index build after %s', async (how) => {
+  it('does not start to wait for an upgrade if it is closed right after `open`', async () => {
+    await restore(1);
+    await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
+    const adapter = create();
+    await Promise.all([expect(adapter.open()).rejects.toThrow('the storage was closed'), adapter.close()]);
+  });
+
+  const BUILDING = `FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX CONCURRENTLY%' AND wait_event = 'virtualxid'`;
+
+  it('resumes an index build whose connection is terminated, and then opens', async () => {
     await restore(1);
     const snapshot = await begin('SELECT');
-    const first = await open();
-    const building = `FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX CONCURRENTLY%' AND wait_event = 'virtualxid'`;
-    await until(`SELECT ${building}`);
-    if (how === 'its connection is terminated') await server.do(`SELECT pg_terminate_backend(pid, 60000) ${building}`);
-    await first.close();
+    const opening = open();
+    await until(`SELECT ${BUILDING}`);
+    await server.do(`SELECT pg_terminate_backend(pid, 60000) ${BUILDING}`);
+    await Promise.all([opening, snapshot.query('COMMIT')]);
+    expect(await definitions()).toEqual(current);
+  });
+
+  it.each(['is still running', 'has been terminated'])('finishes the index build of a closed storage, which %s', async (how) => {
+    await restore(1);
+    const snapshot = await begin('SELECT');
+    const first = create();
+    const interrupted = expect(first.open()).rejects.toThrow('the storage was closed');
+    await until(`SELECT ${BUILDING}`);
+    await Promise.all([first.close(), interrupted]);
+    if (how === 'has been terminated') await server.do(`SELECT pg_terminate_backend(pid, 60000) ${BUILDING}`);
     expect(await server.do(`SELECT FROM pg_index WHERE indrelid = '${schema}.job'::regclass AND NOT indisvalid`)).toHaveLength(1);
     await Promise.all([migrateSchema({ url: server.url(), schema }), snapshot.query('COMMIT')]);
     expect(await definitions()).toEqual(current);

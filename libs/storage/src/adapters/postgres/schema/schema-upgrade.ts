@@ -4,7 +4,7 @@ import { sleep } from '../../../contract/real-time.js';
 import { closeClient, connectClient } from '../connection/client.js';
 import { setUpOwnSession } from '../connection/poolers.js';
 import { isWorthRetrying, LOCK_NOT_AVAILABLE, sqlState } from '../connection/server-errors.js';
-import { onServer } from '../connection/server-facts.js';
+import { setupError } from '../connection/server-facts.js';
 import { inSchema } from '../connection/statement.sql.js';
 import type { Database } from '../postgres-options.js';
 import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js';
@@ -19,31 +19,42 @@ const displaceAutovacuum = (tables: string): string => `SET LOCAL lock_timeout =
 const NO_TIMEOUTS = `SELECT set_config('statement_timeout', '0', false), set_config('lock_timeout', '0', false)`;
 const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
 
+/** Lets a storage that is opening report its wait for an upgrade, and interrupt it. */
+export interface UpgradeWait {
+  readonly onStart: (reason: string) => void;
+  readonly signal: AbortSignal;
+}
+
 /**
  * Upgrades a schema while other processes keep using it. Each step checks whether it is still needed, so any process can finish
  * an upgrade that was interrupted. It resolves when the schema is up to date, even if another process did the work.
  */
-export function upgradeSchema(database: Database, signal?: AbortSignal): Promise<void> {
-  return onServer(database, async (client) => {
-    const disconnect = (): void => void closeClient(client);
-    signal?.addEventListener('abort', disconnect);
-    try {
-      // An index build cannot run in a transaction, and behind a pooler a session setting would leak to other clients.
-      await setUpOwnSession(client, database, NO_TIMEOUTS);
-      const upgrade = new Upgrade(client, database);
-      while ((await upgrade.version()) < SCHEMA_VERSION) {
-        if (!(await upgrade.attempt())) await sleep(RETRY_MS, undefined, { signal });
-      }
-    } finally {
-      signal?.removeEventListener('abort', disconnect);
+export async function upgradeSchema(client: pg.Client, database: Database, wait?: UpgradeWait): Promise<void> {
+  const signal = wait?.signal;
+  const disconnect = (): void => void closeClient(client);
+  signal?.addEventListener('abort', disconnect);
+  try {
+    signal?.throwIfAborted();
+    wait?.onStart(`the schema ${database.schema} is being upgraded, which has to wait for transactions that are already open`);
+    // An index build cannot run in a transaction, and behind a pooler a session setting would leak to other clients.
+    await setUpOwnSession(client, database, NO_TIMEOUTS);
+    const upgrade = new Upgrade(client, database, signal);
+    while ((await upgrade.version()) < SCHEMA_VERSION) {
+      if (!(await upgrade.attempt())) await sleep(RETRY_MS, undefined, { signal });
     }
-  });
+  } catch (error) {
+    if (signal?.aborted) throw setupError(`the storage was closed while it was waiting for the upgrade of the schema ${database.schema}`);
+    throw error;
+  } finally {
+    signal?.removeEventListener('abort', disconnect);
+  }
 }
 
 class Upgrade {
   constructor(
     private readonly client: pg.Client,
     private readonly database: Database,
+    private readonly signal?: AbortSignal,
   ) {}
 
   async version(): Promise<number> {
@@ -55,7 +66,7 @@ class Upgrade {
   async attempt(): Promise<boolean> {
     // A transaction on a second connection holds the lock, which also works behind a pooler. Other processes poll for the lock, because an
     // index build would wait for a statement that is blocked on it.
-    const guard = await connectClient(this.database);
+    const guard = await connectClient(this.database, this.signal);
     try {
       await guard.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0');
       const lock = `SELECT WHERE pg_try_advisory_xact_lock(hashtextextended('orchd.upgrade', 0))`;

@@ -1,4 +1,3 @@
-import type { Statement } from '../connection/statement.sql.js';
 import { INSERT_FUNCTION } from '../enqueue/insert-function.sql.js';
 import { COMPOSITION_INDEXES, SET_VERSION_2, VERSION_2_OBJECTS, VERSION_3_OBJECTS } from './composition-schema.sql.js';
 import { GROUP_HOLD_FUNCTIONS } from './group-hold-functions.sql.js';
@@ -8,11 +7,11 @@ import { SIGNAL_FUNCTIONS } from './signal-functions.sql.js';
 import { TUNE_VACUUM } from './vacuum-settings.sql.js';
 
 export const SCHEMA_VERSION = 3;
-/** The version of the data once a job has a clean-up (R41). It is the highest one, and needs no change to the schema. */
-export const CLEAN_UP_VERSION = 4;
+/** The highest version of the data that any release has stored. A newer release can raise it to keep this one from starting. */
+export const MAX_DATA_VERSION = 4;
 
 export interface FormatRow {
-  /** The version that a process must support to use the stored data. It is raised when a feature of that version is first used. */
+  /** The version that a process must support to use the stored data. */
   readonly version: number;
   /** The version of the tables and functions. */
   readonly schema_version: number;
@@ -25,22 +24,6 @@ SELECT coalesce((SELECT version FROM orchd.format), 1) AS version, coalesce(
   (SELECT 2 FROM pg_attribute WHERE attrelid = 'orchd.format'::regclass AND attname = 'schema_version'),
   1
 ) AS schema_version`;
-
-export const FORMAT: Statement = { lane: 'read', text: READ_FORMAT };
-
-/**
- * Raises the version of the data to $1, and returns whether it has been raised. It skips the row if `orchd.enqueue` has locked it, because
- * that transaction may be waiting for the caller.
- */
-export const RAISE_FORMAT: Statement = {
-  lane: 'write',
-  text: `
-WITH raised AS (
-  UPDATE orchd.format SET version = $1
-  WHERE version IN (SELECT version FROM orchd.format WHERE version < $1 FOR UPDATE SKIP LOCKED) RETURNING version
-)
-SELECT EXISTS (SELECT FROM raised) OR NOT EXISTS (SELECT FROM orchd.format WHERE version < $1) AS is_raised`,
-};
 
 /** The row is missing if the table has been truncated. */
 const SET_VERSION_3 = `
@@ -65,10 +48,15 @@ const NEW_IN_3 = [
 /** The first step of the upgrade from version 1. It includes the objects of version 3, because the current functions need them. */
 export const START_UPGRADE_TO_2 = [VERSION_2_OBJECTS, CURRENT_OBJECTS, copyPrivileges([...NEW_IN_2, ...NEW_IN_3])].join('\n');
 
-/** A function that is replaced keeps its owner and its privileges. */
-export const UPGRADE_TO_3 = [CURRENT_OBJECTS, INSERT_FUNCTION.sql, copyPrivileges(NEW_IN_3), SET_VERSION_3].join(';\n');
+/** It replaces the `insert_jobs` that version 2 may have. A function that is replaced keeps its owner and its privileges. */
+export const UPGRADE_TO_3 = [CURRENT_OBJECTS, INSERT_FUNCTION.sql, copyPrivileges([...NEW_IN_3, INSERT_FUNCTION]), SET_VERSION_3].join(
+  ';\n',
+);
 
-/** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
+/**
+ * Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. This release does not call
+ * `try_insert`, but 1.1.0 does if `insert_jobs` was missing when it started.
+ */
 export const VERSION_1 = `
 CREATE TABLE orchd.format (version int PRIMARY KEY); -- Without a key, a database that publishes all tables would reject updates.
 INSERT INTO orchd.format VALUES (1);
