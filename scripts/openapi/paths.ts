@@ -55,8 +55,6 @@ function describeRoute(route: Route, sources: Sources, schemas: Schemas): object
   // The first sentence of the TSDoc is the summary.
   const [summary, ...details] = sources.description(route.member)?.split(/(?<=\.) /) ?? [];
   if (summary === undefined) throw new Error(`${route.method} ${route.path} needs a TSDoc comment`);
-  const deprecation = sources.deprecation(route.member);
-  if (deprecation !== undefined) details.push(deprecation);
   const inPath = [...route.path.matchAll(/{(\w+)}/g)].map(([, name]) => ({ name, in: 'path', required: true, ...PATH_PARAMETERS[name!] }));
   const inQuery = query ? queryParameters(schemas.object(sources.type(query.name))) : [];
   const bodySchema = anyBody ? {} : body && orBatch(schemas.of(sources.type(body.name)), route.operation);
@@ -64,7 +62,6 @@ function describeRoute(route: Route, sources: Sources, schemas: Schemas): object
     operationId: id,
     summary,
     description: details.join(' ') || undefined,
-    deprecated: deprecation !== undefined || undefined,
     parameters: [...inPath, ...inQuery, ...(idempotencyKey ? [KEY_PARAMETER] : [])],
     requestBody: bodySchema && { required: !anyBody, content: { 'application/json': { schema: bodySchema, example: exampleOf(id) } } },
     responses: responses(route, route.operation.contentType ? { type: 'string' } : schemas.of(sources.resultOf(route.member))),

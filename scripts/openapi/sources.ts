@@ -33,12 +33,6 @@ export class Sources {
     return this.checker.getAwaitedType(signature!.getReturnType())!;
   }
 
-  /** Returns the text of a symbol's `@deprecated` tag, which specifies the replacement. */
-  deprecation(symbol: ts.Symbol): string | undefined {
-    const tag = symbol.getJsDocTags(this.checker).find(({ name }) => name === 'deprecated');
-    return tag && ts.displayPartsToString(tag.text);
-  }
-
   /** Returns the TSDoc of a symbol as one line. */
   description(symbol: ts.Symbol): string | undefined {
     return ts.displayPartsToString(symbol.getDocumentationComment(this.checker)).replaceAll(/\s+/g, ' ') || undefined;

@@ -77,8 +77,8 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     expect(again).toMatchObject({ status: 200, body: { id: 'done', state: 'done' } });
     const held = { queue: 'held', paused: true, ready: 0, active: 0 };
     expect((await service.call('GET', '/queues')).body).toMatchObject({ queues: [{ queue: 'default', paused: false }, held] });
-    expect((await service.call('DELETE', '/jobs/running')).status).toBe(200);
-    expect((await service.post('/jobs/dead/redrive')).status).toBe(200);
+    expect((await service.post('/jobs/running/cancel')).status).toBe(200);
+    expect((await service.post('/jobs/dead/retry')).status).toBe(200);
     await service.stop();
     const worker = await orchd.start({ storage: 'redis', flags: onRedis(to) });
     expect(await new JobClient(worker).reached('dead', 'dead')).toMatchObject({ attempts: 1 });

@@ -298,7 +298,7 @@ describeWith([ROOT], 'orchd wal as another user', () => {
 });
 
 describe('the arguments of orchd wal', () => {
-  it.each([[['fix', 'data']], [['verify']], [['salvage', 'data']], [['dump', 'data', '--to', 'x']]])(
+  it.each([[['fix', 'data']], [['verify']], [['salvage', 'data']], [['salvage', 'data', 'copy']], [['dump', 'data', '--to', 'x']]])(
     '%j are rejected with exit code 78',
     async (args) => {
       const { code, stdout, stderr } = await wal(...args);

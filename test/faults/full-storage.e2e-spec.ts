@@ -35,7 +35,7 @@ beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'orchd-full-'));
 });
 afterEach(async () => {
-  await pool.stop();
+  await pool.finish();
   await storage.close();
   await rm(directory, { recursive: true });
 });

@@ -71,7 +71,7 @@ it.each([
 
     const next = await orchd.start({ ...place, flags });
     await eventually('the requeue', async () => (await new JobClient(next).get(running)).requeues === 1);
-    await next.call('DELETE', `/jobs/${running}`);
+    await next.post(`/jobs/${running}/cancel`);
     expect(violations(await recount(next), ledger, seen)).toEqual([]);
   });
 });

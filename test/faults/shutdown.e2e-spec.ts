@@ -78,7 +78,7 @@ describe('a signal', () => {
 describe('a draining service', () => {
   it('on the memory storage rejects new jobs and retries with 503 and Retry-After, and reports draining in its readiness probe', async () => {
     const { service, id } = await drainingService({ storage: 'memory' });
-    for (const path of ['/jobs', '/jobs/batch', `/jobs/${id}/redrive`]) {
+    for (const path of ['/jobs', '/jobs/batch', `/jobs/${id}/retry`]) {
       const { status, headers, body } = await service.post(path, { work_ms: 1 });
       expect({ status, body }).toEqual({ status: 503, body: { statusCode: 503, code: 'draining', message: expect.any(String) } });
       expect(headers['retry-after']).toBe('1');
@@ -94,7 +94,7 @@ describe('a draining service', () => {
     const { service, jobs, id } = await drainingService(options);
     const late = await jobs.accepted({ work_ms: 1 });
     expect((await service.call('GET', '/readyz')).status).toBe(503);
-    await service.call('DELETE', `/jobs/${id}`);
+    await service.post(`/jobs/${id}/cancel`);
     expect(await service.exited).toEqual(STOPPED);
     const next = new JobClient(await orchd.start({ ...options, flags: ['--role', 'api'] }));
     expect(await next.get(late)).toMatchObject({ state: 'ready', starts: 0 });
@@ -105,7 +105,7 @@ describe('a draining service', () => {
     expect(await jobs.get(id)).toMatchObject({ state: 'active' });
     expect((await service.call('GET', '/jobs?state=active')).body).toMatchObject({ jobs: [{ id }] });
     expect(await jobs.stats()).toMatchObject({ active: 1 });
-    expect((await service.call('DELETE', `/jobs/${id}`)).status).toBe(202);
+    expect((await service.post(`/jobs/${id}/cancel`)).status).toBe(202);
     expect(await service.exited).toEqual(STOPPED);
   });
 

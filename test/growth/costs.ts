@@ -99,17 +99,17 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['update', NOTHING, onJob('ready', (queue, id) => queue.update(id, { priority: 1 }))],
   ['signal', NOTHING, onJob('delayed', (queue, id) => queue.signal(id, 'go'))],
   ['cancel', NOTHING, onJob('ready', (queue, id) => queue.cancel(id, { children: true }))],
-  ...(['whyNotRetry', 'retry', 'redrive', 'startOver', 'forget'] as const).map(
+  ...(['whyNotRetry', 'retry', 'startOver'] as const).map(
     (name) => [name, NOTHING, onJob('dead', (queue, id) => queue[name](id))] as const,
   ),
   ['previewRetry', NOTHING, async (site) => site.queue.previewRetry(await deadAfterStep(site), { from: 'a' })],
-  ...(['runNow', 'promote', 'delete'] as const).map((name) => [name, NOTHING, onJob('delayed', (queue, id) => queue[name](id))] as const),
-  ...(['retryMany', 'redriveMany'] as const).map((name) => [name, DEAD_LIST, onJob('dead', (queue) => queue[name]({ limit: 1 }))] as const),
+  ...(['runNow', 'delete'] as const).map((name) => [name, NOTHING, onJob('delayed', (queue, id) => queue[name](id))] as const),
   ['list', NOTHING, ({ queue }) => queue.list({ limit: 5 })],
   ['list, ready in a small queue', READY_LIST, ({ queue }) => queue.list({ queue: 'small', state: 'ready' })],
   ['list, all of a small queue', QUEUE_SCAN, ({ queue }) => queue.list({ queue: 'small' })],
   ['search', NOTHING, ({ queue }) => queue.search({ limit: 5 })],
   ['search, without an index', EVERYTHING, ({ queue }) => queue.search({ meta: { order: 'needle' } })],
+  ['list, dead', DEAD_LIST, onJob('dead', (queue) => queue.list({ state: 'dead', limit: 1 }))],
   ['bulk', QUEUE_SCAN, ({ queue }) => queue.bulk('cancel', { queue: 'small' }, { dryRun: true })],
   [
     'purge',

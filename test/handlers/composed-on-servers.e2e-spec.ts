@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { HandlerRegistry, QueueService, WorkerPool, type DurableContext } from 'orchd/queue';
+import { HandlerRegistry, QueueService, WorkerPool, type WorkflowContext } from 'orchd/queue';
 import { createStorage, SAVED_KINDS, type StorageAdapter, type StorageSettings } from 'orchd/storage';
 import { migrate } from 'orchd/storage/migration';
 import pg from 'pg';
@@ -74,7 +74,7 @@ describePostgres('PostgreSQL', () => {
 
   function withWorkers(
     schema: string,
-    handlers: Record<string, (ctx: DurableContext) => unknown>,
+    handlers: Record<string, (ctx: WorkflowContext) => unknown>,
     use: (queue: QueueService) => Promise<void>,
   ) {
     return withStorage(inSchema(schema), async (storage) => {
@@ -83,7 +83,7 @@ describePostgres('PostgreSQL', () => {
       const pool = new WorkerPool(storage, registry);
       const queue = new QueueService(storage, registry, {}, pool);
       pool.start();
-      await use(queue).finally(() => pool.stop());
+      await use(queue).finally(() => pool.finish());
     });
   }
 
@@ -99,7 +99,7 @@ describePostgres('PostgreSQL', () => {
     }));
 
   it("keeps a cursor only if the handler's transaction commits, and continues a sleeping job when it is run now", () => {
-    const job = async (ctx: DurableContext) => {
+    const job = async (ctx: WorkflowContext) => {
       if ((await ctx.cursor()) === undefined) {
         await inTransaction('COMMIT', () => ctx.save(1, { transaction }));
         await inTransaction('ROLLBACK', () => ctx.save(2, { transaction }));

@@ -76,7 +76,7 @@ describe('A cpu job', () => {
     const id = await jobs.accepted(ENDLESS);
     await jobs.reached(id, 'active');
     await eventually('its progress', async () => ((await jobs.get(id)).progress?.percent ?? 0) > 0);
-    expect((await service.call('DELETE', `/jobs/${id}`)).status).toBe(202);
+    expect((await service.post(`/jobs/${id}/cancel`)).status).toBe(202);
     await jobs.reached(id, 'cancelled');
     expect((await statsOf(service)).workers.replaced).toBe(workers.replaced);
   });
@@ -92,7 +92,7 @@ describe('A cpu job', () => {
     expect(await begun()).toHaveLength(cores);
     expect(await jobs.get(id)).toMatchObject({ state: 'active', running_since: expect.any(Number) });
     await jobs.reached(await jobs.accepted({ work_ms: 1 }), 'done');
-    for (const id of ids) await service.call('DELETE', `/jobs/${id}`);
+    for (const id of ids) await service.post(`/jobs/${id}/cancel`);
     for (const id of ids) await jobs.reached(id, 'cancelled');
   });
 

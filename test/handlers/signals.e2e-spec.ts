@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { HandlerRegistry, QueueService, WorkerPool, type HandlerContext, type Job, type JobRequest } from 'orchd/queue';
+import { HandlerRegistry, QueueService, WorkerPool, type WorkflowContext, type Job, type JobRequest } from 'orchd/queue';
 import { createStorage, type StorageAdapter, type StorageSettings } from 'orchd/storage';
 import pg from 'pg';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
@@ -13,7 +13,7 @@ const ignore = (): void => undefined;
 
 let storage: StorageAdapter;
 let queue: QueueService;
-let handler: (ctx: HandlerContext) => unknown;
+let handler: (ctx: WorkflowContext) => unknown;
 let id: string;
 let jobs = 0;
 
@@ -38,7 +38,7 @@ function useQueue(settings: () => StorageSettings): void {
   });
   afterAll(async () => {
     queue.onModuleDestroy();
-    await pool.stop();
+    await pool.finish();
     await storage.close();
   });
 }
@@ -71,10 +71,10 @@ async function crash(): Promise<void> {
   await storage.requeue((await storage.get(id))!, 'lease_expired');
 }
 
-const waitOnce = (ctx: HandlerContext) => ctx.waitForSignal('go', { timeoutMs: HOUR });
+const waitOnce = (ctx: WorkflowContext) => ctx.waitForSignal('go', { timeoutMs: HOUR });
 /** Shows whether a signal of the name is left. */
-const waitForRest = (ctx: HandlerContext) => ctx.waitForSignal('rest', { signal: 'go', timeoutMs: 0 });
-const waitTwice = async (ctx: HandlerContext) => [await waitOnce(ctx), await waitForRest(ctx)];
+const waitForRest = (ctx: WorkflowContext) => ctx.waitForSignal('rest', { signal: 'go', timeoutMs: 0 });
+const waitTwice = async (ctx: WorkflowContext) => [await waitOnce(ctx), await waitForRest(ctx)];
 
 function itDeliversSignals(): void {
   it('keeps signals that arrive before the first run, in order and without repeats', async () => {

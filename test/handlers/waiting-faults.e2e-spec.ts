@@ -1,6 +1,6 @@
 // The promises of docs/guides/waiting.md that need real servers: restarts, takeovers, tokens, poolers and transactions.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { createQueue, type CreateQueueOptions, type HandlerContext, type Job, type Queue, type StorageSettings } from 'orchd';
+import { createQueue, type CreateQueueOptions, type WorkflowContext, type Job, type Queue, type StorageSettings } from 'orchd';
 import { migrate } from 'orchd/storage/migration';
 import pg from 'pg';
 import { PgBouncer } from '../../libs/storage/src/adapters/postgres/connection/pgbouncer.fixture.js';
@@ -35,7 +35,7 @@ function textOf({ payload: size }: Job<number>): string {
 }
 
 const removed = { handle: textOf, removeOnDone: true, removeOnDead: true };
-const nap = (_: Job, ctx: HandlerContext): Promise<void> => ctx.sleep('nap', WEEK);
+const nap = (_: Job, ctx: WorkflowContext): Promise<void> => ctx.sleep('nap', WEEK);
 const requests = SIZES.map((payload) => ({ type: 'removed', payload, maxAttempts: 1 }));
 
 /** Resolves with the length of each result, or with the error of its job. */
@@ -171,7 +171,7 @@ describePostgres('PostgreSQL', () => {
     const client = new pg.Client(server.url());
     await client.connect();
     opened.push({ close: () => client.end() });
-    async function handle({ attempts }: Job, ctx: HandlerContext): Promise<void> {
+    async function handle({ attempts }: Job, ctx: WorkflowContext): Promise<void> {
       await client.query('BEGIN');
       await ctx.complete({ transaction: client, result: attempts });
       await client.query(attempts === 0 ? 'ROLLBACK' : 'COMMIT');

@@ -9,7 +9,7 @@ import {
   JobFailedError,
   ResultTimeoutError,
   type CreateQueueOptions,
-  type HandlerContext,
+  type WorkflowContext,
   type Job,
 } from 'orchd';
 import type { StorageSettings } from 'orchd/storage';
@@ -112,7 +112,7 @@ function itWaitsForAnotherProcess(place: () => StorageSettings): void {
 
   it('is empty only after a chain of jobs, children, groups and sleeps has run', async () => {
     const finished: number[] = [];
-    const link = async ({ payload }: Job<number>, ctx: HandlerContext) => {
+    const link = async ({ payload }: Job<number>, ctx: WorkflowContext) => {
       const child = { type: 'leaf', group: { key: 'one', limit: 1 } };
       await ctx.children('leaves', [child, child]);
       await ctx.sleep('pause', 30);

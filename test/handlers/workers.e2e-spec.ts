@@ -136,17 +136,17 @@ describe('a hung worker', () => {
   });
 });
 
-describe('DELETE', () => {
+describe('cancelling over HTTP', () => {
   it('prevents a ready job from starting, and stops a hung job after a grace period of one second', async () => {
     const patient = await orchd.start({ flags: ['--workers', '1', '--hb-timeout-ms', '600000'] });
     const patientJobs = new JobClient(patient);
     const hung = await patientJobs.accepted({ hang_prob: 1 });
     await patientJobs.reached(hung, 'active');
     const ready = await patientJobs.accepted({ work_ms: 1 });
-    expect((await patient.call('DELETE', `/jobs/${ready}`)).status).toBe(200);
+    expect((await patient.post(`/jobs/${ready}/cancel`)).status).toBe(200);
 
     const asked = Date.now();
-    expect((await patient.call('DELETE', `/jobs/${hung}`)).status).toBe(202);
+    expect((await patient.post(`/jobs/${hung}/cancel`)).status).toBe(202);
     const { finished_at } = await patientJobs.reached(hung, 'cancelled');
     expect(finished_at! - asked).toBeGreaterThanOrEqual(900);
 

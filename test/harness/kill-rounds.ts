@@ -72,7 +72,7 @@ export class KillRounds {
     const service = await this.options.launch().ready();
     await this.#expectInvariants(service);
     await this.#retryUnknown(service);
-    await atATime(CLIENTS, await listAll(service, 'state=delayed'), ({ id }) => service.call('DELETE', `/jobs/${id}`));
+    await atATime(CLIENTS, await listAll(service, 'state=delayed'), ({ id }) => service.post(`/jobs/${id}/cancel`));
     await this.#expectInvariants(service);
     expect(unfinished(await recount(service))).toEqual([]);
     expect(await service.stop()).toEqual({ code: 0, signal: null });

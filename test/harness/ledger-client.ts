@@ -47,7 +47,7 @@ export class LedgerClient {
   /** Cancels an acknowledged job, and records the response like a read. */
   async cancel({ id }: Submission): Promise<void> {
     const askedAt = this.seen.asking();
-    const answer = await this.#call<JobView>('DELETE', `/jobs/${id}`);
+    const answer = await this.#call<JobView>('POST', `/jobs/${id}/cancel`);
     if (answer?.status === 200 || answer?.status === 202) this.seen.shown(answer.body, askedAt);
     else if (answer?.status === 404) this.seen.notFound(id!);
   }

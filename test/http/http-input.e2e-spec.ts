@@ -236,15 +236,15 @@ describe('a body above the limit is rejected with 413', () => {
 });
 
 describe('a URL', () => {
-  it.each(['/', '/nope', '/jobs//', '/jobs/a/b', '/jobs/a/redrive/b', '/Jobs', '/jobs/../stats'])('%s is unknown: 404', async (path) => {
+  it.each(['/', '/nope', '/jobs//', '/jobs/a/b', '/jobs/a/retry/b', '/Jobs', '/jobs/../stats'])('%s is unknown: 404', async (path) => {
     await expectRefused(await service.call('GET', path), 404);
   });
 
   it.each([
     ['PUT', '/jobs', 'GET, HEAD, POST'],
     ['DELETE', '/jobs', 'GET, HEAD, POST'],
-    ['PUT', '/jobs/a', 'DELETE, GET, HEAD, PATCH'],
-    ['GET', '/jobs/a/redrive', 'POST'],
+    ['DELETE', '/jobs/a', 'GET, HEAD, PATCH'],
+    ['GET', '/jobs/a/cancel', 'POST'],
     ['POST', '/stats', 'GET, HEAD'],
     ['DELETE', '/healthz', 'GET, HEAD'],
     ['OPTIONS', '/jobs', 'GET, HEAD, POST'],
@@ -259,8 +259,8 @@ describe('a URL', () => {
     async (id) => {
       const path = `/jobs/${id === 'ä' ? encodeURIComponent(id) : id}`;
       await expectRefused(await service.call('GET', path), 400, 'id');
-      await expectRefused(await service.call('DELETE', path), 400, 'id');
-      await expectRefused(await service.call('POST', `${path}/redrive`), 400, 'id');
+      await expectRefused(await service.call('POST', `${path}/cancel`), 400, 'id');
+      await expectRefused(await service.call('POST', `${path}/retry`), 400, 'id');
     },
   );
 
@@ -280,9 +280,12 @@ describe('a URL', () => {
     ['limit=1e2', 'limit'],
     ['limit=', 'limit'],
     ['nope=1', 'nope'],
-    ['__proto__=1', '__proto__'],
     ['constructor=1', 'constructor'],
   ])('/jobs?%s is rejected with the name of the parameter', async (query, field) => {
     await expectRefused(await service.call('GET', `/jobs?${query}`), 400, field);
+  });
+
+  it('of a change is rejected with the name of the parameter __proto__', async () => {
+    await expectRefused(await service.post('/jobs/a/run?__proto__=1'), 400, '__proto__');
   });
 });

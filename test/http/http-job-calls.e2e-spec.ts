@@ -1,15 +1,11 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
+import type { BulkStepDto } from '@orchd/api';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { JobClient, ServiceFixture, SUITE_STORAGE, type Answer, type JobView, type ServiceProcess } from '../harness/index.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const FAR_MS = 3_600_000;
-
-interface Redriven {
-  ids: string[];
-  next_cursor: string | null;
-}
 
 /** These tests share a service, because each uses its own job IDs. Tests that count jobs start their own service. */
 const shared = new ServiceFixture('file');
@@ -110,11 +106,11 @@ describe('GET /jobs', () => {
   });
 });
 
-describe('DELETE /jobs/:id', () => {
+describe('POST /jobs/:id/cancel', () => {
   it('cancels a waiting job at once: 200 and the job, then 409', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
-    expect(await service.call('DELETE', `/jobs/${id}`)).toMatchObject({ status: 200, body: { id, state: 'cancelled', starts: 0 } });
-    expect(await service.call('DELETE', `/jobs/${id}`)).toMatchObject({ status: 409, body: { code: 'already_finished' } });
+    expect(await service.post(`/jobs/${id}/cancel`)).toMatchObject({ status: 200, body: { id, state: 'cancelled', starts: 0 } });
+    expect(await service.post(`/jobs/${id}/cancel`)).toMatchObject({ status: 409, body: { code: 'already_finished' } });
   });
 
   it('asks a running job to stop: 202, again 202, and it becomes cancelled', async () => {
@@ -122,7 +118,7 @@ describe('DELETE /jobs/:id', () => {
     const there = new JobClient(patient);
     const id = await there.accepted({ work_ms: 1, hang_prob: 1 });
     await there.reached(id, 'active');
-    const answers = await Promise.all([patient.call('DELETE', `/jobs/${id}`), patient.call('DELETE', `/jobs/${id}`)]);
+    const answers = await Promise.all([patient.post(`/jobs/${id}/cancel`), patient.post(`/jobs/${id}/cancel`)]);
     for (const answer of answers) expect(answer).toMatchObject({ status: 202, body: { id, state: 'active', cancel_requested: true } });
     await there.reached(id, 'cancelled');
   });
@@ -130,24 +126,24 @@ describe('DELETE /jobs/:id', () => {
   it('returns 409 for a finished job and 404 for an unknown one', async () => {
     const id = await jobs.accepted({ work_ms: 1 });
     await jobs.reached(id, 'done');
-    expect((await service.call('DELETE', `/jobs/${id}`)).status).toBe(409);
-    expect((await service.call('DELETE', '/jobs/nobody')).status).toBe(404);
+    expect((await service.post(`/jobs/${id}/cancel`)).status).toBe(409);
+    expect((await service.post('/jobs/nobody/cancel')).status).toBe(404);
   });
 
   it('ignores the content type that some clients send without a body', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
     const headers = { 'content-type': 'application/json', 'content-length': '0' };
-    expect((await service.call('DELETE', `/jobs/${id}`, { headers })).status).toBe(200);
+    expect((await service.call('POST', `/jobs/${id}/cancel`, { headers })).status).toBe(200);
   });
 });
 
-describe('POST /jobs/:id/redrive', () => {
+describe('POST /jobs/:id/retry', () => {
   it('makes a dead job ready again, resets its counters and keeps its last error', async () => {
     const id = await jobs.accepted({ work_ms: 1, fail_prob: 1, max_attempts: 2 });
     const dead = await jobs.reached(id, 'dead');
     expect(dead).toMatchObject({ attempts: 2, starts: 2, error: { code: 'failed', message: 'simulated failure', at: expect.any(Number) } });
     expect(dead).toMatchObject({ earlier_errors: [{ code: 'failed', message: 'simulated failure', at: expect.any(Number) }] });
-    const { status, body } = await service.post<JobView>(`/jobs/${id}/redrive`);
+    const { status, body } = await service.post<JobView>(`/jobs/${id}/retry`);
     expect(status).toBe(200);
     expect(body).toMatchObject({ id, state: 'ready', attempts: 0, starts: 0, error: dead.error });
     expect(body.run_at).toBeGreaterThanOrEqual(dead.finished_at!);
@@ -156,12 +152,12 @@ describe('POST /jobs/:id/redrive', () => {
 
   it('returns 409 for a job that is not dead and 404 for an unknown one', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
-    expect(await service.post(`/jobs/${id}/redrive`)).toMatchObject({ status: 409, body: { code: 'not_dead' } });
-    expect((await service.post('/jobs/nobody/redrive')).status).toBe(404);
+    expect(await service.post(`/jobs/${id}/retry`)).toMatchObject({ status: 409, body: { code: 'not_dead' } });
+    expect((await service.post('/jobs/nobody/retry')).status).toBe(404);
   });
 });
 
-describe('POST /jobs/redrive', () => {
+describe('POST /bulk/retry', () => {
   it('retries only the dead jobs of the given type, one page at a time', async () => {
     const dead = await orchd.start({ flags: ['--retry-base-ms', '0'] });
     const there = new JobClient(dead);
@@ -169,39 +165,39 @@ describe('POST /jobs/redrive', () => {
       Array.from({ length: 5 }, (_, i) => there.accepted({ id: `dead-${i}`, work_ms: 1, fail_prob: 1, max_attempts: 1 })),
     );
     for (const id of ids) await there.reached(id, 'dead');
-    const page = (cursor: string) => dead.post<Redriven>(`/jobs/redrive?type=simulated&limit=2${cursor}`);
-    const redriven: string[] = [];
-    for (let next: string | null = ''; next !== null;) {
-      const { status, body } = await page(next && `&cursor=${next}`);
+    const retried: string[] = [];
+    for (let next: string | undefined = ''; next !== undefined;) {
+      const { status, body }: Answer<BulkStepDto> = await dead.post(`/bulk/retry?type=simulated&limit=2${next}`);
       expect(status).toBe(200);
-      redriven.push(...body.ids);
-      next = body.next_cursor;
+      retried.push(...body.ids!);
+      next = body.cursor_at_limit && `&as_of=${body.as_of}&cursor=${body.cursor_at_limit}`;
     }
-    expect(redriven).toEqual(ids);
-    expect(await dead.post('/jobs/redrive?type=cpu')).toMatchObject({ status: 200, body: { ids: [], next_cursor: null } });
-    expect(await dead.post('/jobs/redrive?state=dead')).toMatchObject({ status: 400, body: { fields: { state: expect.any(String) } } });
-    expect(await dead.post('/jobs/redrive', { type: 'cpu' })).toMatchObject({
+    expect(retried).toEqual(ids);
+    expect(await dead.post('/bulk/retry?type=cpu')).toMatchObject({ status: 200, body: { ids: [], next_cursor: null } });
+    expect(await dead.post('/bulk/retry', { type: 'cpu' })).toMatchObject({
       status: 400,
       body: { fields: { type: expect.any(String) } },
     });
   });
 });
 
-describe('POST /jobs/:id/forget', () => {
+describe('POST /jobs/:id/delete', () => {
   it('deletes a finished job and frees its dedupe key', async () => {
     const request = { work_ms: 1, fail_prob: 1, max_attempts: 1, dedupe_key: 'forgotten' };
     const id = await jobs.accepted(request);
     const dead = await jobs.reached(id, 'dead');
     expect(await service.post('/jobs', { ...request, work_ms: 2 })).toMatchObject({ status: 409, body: { code: 'conflict' } });
-    expect(await service.post(`/jobs/${id}/forget`)).toMatchObject({ status: 200, body: dead });
+    expect(await service.post(`/jobs/${id}/delete`)).toMatchObject({ status: 200, body: dead });
     expect((await service.call('GET', `/jobs/${id}`)).status).toBe(404);
     expect((await service.post('/jobs', { ...request, work_ms: 2 })).status).toBe(201);
   });
 
-  it('returns 409 for an unfinished job and 404 for an unknown one', async () => {
-    const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
-    expect(await service.post(`/jobs/${id}/forget`)).toMatchObject({ status: 409, body: { code: 'not_finished' } });
-    expect((await service.post('/jobs/nobody/forget')).status).toBe(404);
+  it('returns 409 for a running job and 404 for an unknown one', async () => {
+    const id = await jobs.accepted({ work_ms: 60_000 });
+    await jobs.reached(id, 'active');
+    expect(await service.post(`/jobs/${id}/delete`)).toMatchObject({ status: 409, body: { code: 'not_finished' } });
+    expect((await service.post('/jobs/nobody/delete')).status).toBe(404);
+    await service.post(`/jobs/${id}/cancel`);
   });
 });
 
@@ -244,7 +240,7 @@ describe('GET /stats', () => {
       there.accepted({ work_ms: 1, delay_ms: FAR_MS }),
       there.accepted({ work_ms: 1, delay_ms: FAR_MS }),
     ]);
-    await counted.call('DELETE', `/jobs/${ids[3]}`);
+    await counted.post(`/jobs/${ids[3]}/cancel`);
     await there.reached(ids[0], 'done');
     await there.reached(ids[1], 'dead');
     const stats = await there.stats();
@@ -282,7 +278,6 @@ describe('the probes and the OpenAPI document', () => {
     expect(body).not.toHaveProperty('servers');
     const calls = Object.entries(body.paths).flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
     expect(calls.sort()).toEqual([
-      'delete /jobs/{id}',
       'delete /processes/{process}',
       'delete /queue-settings/{queue}',
       'delete /schedules/{name}',
@@ -313,12 +308,8 @@ describe('the probes and the OpenAPI document', () => {
       'post /bulk/{action}',
       'post /jobs',
       'post /jobs/batch',
-      'post /jobs/redrive',
-      'post /jobs/retry',
       'post /jobs/{id}/cancel',
       'post /jobs/{id}/delete',
-      'post /jobs/{id}/forget',
-      'post /jobs/{id}/redrive',
       'post /jobs/{id}/retry',
       'post /jobs/{id}/run',
       'post /jobs/{id}/signals/{signal}',

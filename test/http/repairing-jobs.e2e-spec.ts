@@ -196,7 +196,7 @@ it('the command line and the API report children whose parent has moved on', asy
   expect(await command.exited).toMatchObject({ code: 0 });
   expect(command.stderr).toContain('warning: This includes 2 jobs whose parent has moved on.');
   expect(JSON.parse(command.stdout)).toMatchObject({ count: 2, parent_moved_on: 2 });
-  expect((await service.post('/jobs/retry')).body).toMatchObject({ parent_moved_on: 2 });
+  expect((await service.post('/bulk/retry?all=true')).body).toMatchObject({ parent_moved_on: 2 });
 });
 
 it('starting over is safe to repeat, and is audited without the payload', async () => {

@@ -65,7 +65,7 @@ describe('an upload that is still in progress when shutdown starts', () => {
     socket.send(body.slice(9));
     expect(await socket.responses(1)).toMatch(/^HTTP\/1\.1 201 /);
     socket.destroy();
-    expect((await service.call('DELETE', `/jobs/${running}`)).status).toBe(202);
+    expect((await service.post(`/jobs/${running}/cancel`)).status).toBe(202);
     expect(await service.exited).toEqual({ code: 0, signal: null });
     expect((await listAll(await orchd.start({ dataDir, flags: ['--role', 'api'] }))).map(({ id }) => id)).toEqual([running, 'late']);
   });

@@ -83,7 +83,7 @@ const FEATURES_SPEC = `
 import { Inject, Injectable, Module, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
 import { Test } from '@nestjs/testing';
-import { defineJob, JobHandler, OnJobEvent, QueueModule, QueueService, WorkerPoolModule, type HandlerContext, type Job } from 'orchd/queue';
+import { defineJob, JobHandler, OnJobEvent, QueueModule, QueueService, WorkerPoolModule, type WorkflowContext, type Job } from 'orchd/queue';
 import { OrchdTesting, OrchdTestingModule } from 'orchd/queue/testing';
 import { StorageModule } from 'orchd/storage';
 import { createTestQueue } from 'orchd/testing';
@@ -149,12 +149,12 @@ it('runs the method that handles a definition', async () => {
 });
 
 it('notifies handlers of a shutdown before the hooks of the application run', async () => {
-  let started: (ctx: HandlerContext) => void;
-  const running = new Promise<HandlerContext>((resolve) => (started = resolve));
+  let started: (ctx: WorkflowContext) => void;
+  const running = new Promise<WorkflowContext>((resolve) => (started = resolve));
   let wasNotified: boolean | undefined;
   @Injectable()
   class Database {
-    @JobHandler('import') run(_job: Job, ctx: HandlerContext) {
+    @JobHandler('import') run(_job: Job, ctx: WorkflowContext) {
       started(ctx);
       return new Promise((resolve) => ctx.shutdown!.addEventListener('abort', () => resolve(null)));
     }

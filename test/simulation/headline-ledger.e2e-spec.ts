@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { createQueue, DiscardJob, type DurableContext, type Queue } from 'orchd';
+import { createQueue, DiscardJob, type WorkflowContext, type Queue } from 'orchd';
 import { DeadJobs } from '../../libs/api/src/monitoring/dead-jobs.js';
 import { RetryingJobs } from '../../libs/api/src/monitoring/retrying-jobs.js';
 import { silentFailures } from '../../libs/api/src/monitoring/silent-failures.js';
@@ -26,7 +26,7 @@ let dataDir: string;
 let queue: Queue;
 let ledger: { id: string; ending: Ending; at: number; isRepaired?: boolean }[];
 
-async function handle({ id, payload }: { id: string; payload: unknown }, ctx: DurableContext): Promise<void> {
+async function handle({ id, payload }: { id: string; payload: unknown }, ctx: WorkflowContext): Promise<void> {
   if (payload === 'done' || ledger.some((entry) => entry.id === id && entry.isRepaired)) return;
   if (payload === 'bounce' || payload === 'declined') throw new DiscardJob('rejected');
   if (payload === 'bug') throw new Error('a bug');

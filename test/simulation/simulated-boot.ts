@@ -70,7 +70,7 @@ export class SimulatedBoot {
   async end(diskMayFail = false): Promise<void> {
     let over = false;
     const ended = this.#pool
-      .stop()
+      .finish()
       .then(() => this.#storage.close())
       .catch((error: unknown) => {
         if (!this.dead && !(diskMayFail && hasCode(error, 'storage_unavailable'))) throw error;

@@ -119,7 +119,7 @@ export class SimulatedRound {
     if (dice < 0.5) this.#enqueue(boot);
     else if (dice < 0.8) this.#read(boot);
     else if (dice < 0.87) this.#quietly('cancel', (id) => boot.queue.cancel(id));
-    else if (dice < 0.92) this.#quietly('redrive', (id) => boot.queue.redrive(id));
+    else if (dice < 0.92) this.#quietly('redrive', (id) => boot.queue.retry(id));
     else if (dice < 0.93) boot.queue.pause('default').catch(() => undefined);
     else if (dice < 0.96) boot.queue.resume('default').catch(() => undefined);
   }

@@ -65,7 +65,7 @@ describeWith([REDIS], 'an idle process on Redis', () => {
       await eventually(async () => expect(await processes[0]!.storage.checkHealth()).toMatchObject({ state: 'full' }));
     } finally {
       monitor.disconnect();
-      await Promise.all(processes.map(({ pool }) => pool?.stop() ?? Promise.resolve()));
+      await Promise.all(processes.map(({ pool }) => pool?.finish() ?? Promise.resolve()));
       await Promise.all(processes.map(({ storage }) => storage.close()));
     }
   });

@@ -75,7 +75,7 @@ async function expectOnlyNewRuns(settings: StorageSettings): Promise<void> {
 
   const remaining = await jobs();
   expect(remaining[1]).toEqual(kept);
-  for (const { id } of remaining) await operator.promote(id);
+  for (const { id } of remaining) await operator.runNow(id);
   expect(await Promise.all(remaining.map(({ id }) => operator.result(id)))).toEqual(['new', 'same', 'new']);
 }
 

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import * as current from 'orchd';
-import type { HandlerContext, Job, JobRequest, Queue, StorageSettings } from 'orchd';
+import type { WorkflowContext, Job, JobRequest, Queue, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
@@ -17,7 +17,7 @@ const log = { debug: ignore, warn: ignore, error: ignore };
 const orchd = new ServiceFixture();
 const versions = { old: current, new: current };
 
-function handle({ payload: size }: Job<number>, ctx: HandlerContext): string {
+function handle({ payload: size }: Job<number>, ctx: WorkflowContext): string {
   if (size < 0) throw new Error('rejected');
   ctx.send(size);
   return 'x'.repeat(size);
@@ -26,7 +26,7 @@ function handle({ payload: size }: Job<number>, ctx: HandlerContext): string {
 const handlers = {
   kept: handle,
   removed: { handle, removeOnDone: true, removeOnDead: true },
-  nap: (_: Job, ctx: HandlerContext) => ctx.sleep('nap', WEEK),
+  nap: (_: Job, ctx: WorkflowContext) => ctx.sleep('nap', WEEK),
 };
 
 /** @param newPlace returns the settings of an empty storage */

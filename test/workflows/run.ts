@@ -90,7 +90,7 @@ export class Run {
       await this.#operate();
     } finally {
       this.#isOver = true;
-      this.#inBackground(Promise.all([children, ...this.#workers.map(({ pool }) => pool)].map((pool) => pool.stop())));
+      this.#inBackground(Promise.all([children, ...this.#workers.map(({ pool }) => pool)].map((pool) => pool.finish())));
       while (this.#disturbing.size > 0) await this.#turn(10);
       channel?.close();
       if (!this.site.storage) await this.#storage.close();
@@ -255,7 +255,7 @@ export class Run {
       case 'shutdown':
       case 'deploy':
         worker.isKilled ||= kind === 'kill';
-        await worker.pool.stop();
+        await worker.pool.finish();
         worker.isKilled = true;
         await this.#revoke(worker);
         return this.#workers.at(-1) === worker && this.#startWorker(worker.isOldCode && kind !== 'deploy');

@@ -84,7 +84,10 @@ describe.each([
     expect((await call('GET', '/orchd/metrics', undefined, { authorization })).text).toContain(
       'orchd_job_duration_seconds_count{type="email.send",outcome="done"} 1',
     );
-    expect((await call('DELETE', place, undefined, { authorization })).body).toMatchObject({ code: 'already_finished', statusCode: 409 });
+    expect((await call('POST', `${place}/cancel`, undefined, { authorization })).body).toMatchObject({
+      code: 'already_finished',
+      statusCode: 409,
+    });
     const wrong = await call('POST', '/orchd/jobs', { work_ms: 1, priority: 10 }, { authorization });
     expect(wrong).toMatchObject({ status: 400, body: { fields: { type: 'is required', priority: 'must be an integer 0..9' } } });
   });

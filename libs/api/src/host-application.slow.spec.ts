@@ -74,18 +74,26 @@ describe.each([
     expect(await call('GET', '/stats')).toMatchObject({ status, body: { statusCode: status } });
   });
 
-  it('rejects undeclared input, or warns about it on a route that used to accept it', async () => {
+  it('rejects undeclared input', async () => {
     const call = await start();
-    expect(await call('POST', '/jobs?priority=9&%0A', { id: 'a', type: 't' })).toMatchObject({
-      status: 201,
-      warning: expect.stringMatching(/: priority, %0A$/),
+    const job = { id: 'a', type: 't' };
+    expect(await call('POST', '/jobs?priority=9', job)).toMatchObject({
+      status: 400,
+      body: { fields: { priority: 'belongs in the request body' } },
     });
+    expect(await call('POST', '/jobs?_=1', job)).toMatchObject({ status: 400, body: { fields: { _: expect.any(String) } } });
+    expect((await call('POST', '/jobs', job)).status).toBe(201);
+    expect(await call('GET', '/jobs/a?wait=5')).toMatchObject({ status: 400, body: { fields: { wait: expect.any(String) } } });
     expect(await call('POST', '/jobs/a/cancel', { force: true })).toMatchObject({
       status: 400,
       body: { fields: { force: expect.any(String) } },
     });
     expect(await call('POST', '/jobs/a/run', {})).toMatchObject({ status: 200, warning: null });
-    expect(await call('DELETE', '/jobs/a', { force: true })).toMatchObject({ status: 200, warning: expect.stringContaining('force') });
+  });
+
+  it.each(['/stats?_=1700000000', '/jobs?state=dead&_t=1', '/metrics?module=orchd'])('accepts what a client adds to %s', async (path) => {
+    const call = await start();
+    expect(await call('GET', path)).toMatchObject({ status: 200, warning: null });
   });
 
   it('serves the metrics without waiting for a handover of the storage', async () => {
@@ -104,8 +112,12 @@ describe.each([
     const outage = new OrchdError('storage_unavailable', 'the connection was lost');
     jest.spyOn(storage, 'list').mockResolvedValue(page);
     jest.spyOn(storage, 'redrive').mockRejectedValue(outage).mockResolvedValueOnce(page.jobs[0]!);
-    expect((await call('POST', '/jobs/retry')).body).toMatchObject({ code: 'outcome_unknown', message: expect.stringContaining('1 of 2') });
-    expect((await call('POST', '/jobs/retry')).body).toMatchObject({ code: 'storage_unavailable' });
+    expect((await call('POST', '/bulk/retry?all=true')).body).toMatchObject({
+      count: 1,
+      ids: ['a'],
+      error: expect.stringContaining('the connection was lost'),
+    });
+    expect((await call('POST', '/bulk/retry?all=true')).body).toMatchObject({ code: 'storage_unavailable' });
 
     jest.spyOn(storage, 'list').mockRejectedValue(outage);
     expect(await call('POST', '/queues/mail/pause')).toMatchObject({ status: 200, body: { paused: true } });

@@ -33,7 +33,7 @@ export type { StepOptions } from './handler/step-options.js';
 export { DeliveryEnded } from './handler/job-context.js';
 export type { BatchOptions, Handler, HandlerModuleExports, HandlerOptions, HandlerResourceLimits, RunIn } from './handler/handler.js';
 export type { Eventual, ObservableLike, OrObservable } from './handler/observable.js';
-export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } from './handler/job-context.js';
+export type { Completion, DeliveryEndReason, JobContext } from './handler/job-context.js';
 export type { HandlerClass, RemoteHandler } from './handler/handler-metadata.js';
 export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
@@ -61,7 +61,7 @@ export type { QueueDefaults, QueueRetention, QueueRules } from './queue-rules.js
 export type { QueueOptions } from './queue-options.js';
 export type { JobChange } from './management/job-edits.js';
 export type { StartOverOptions } from './management/start-over.js';
-export { QueueService, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
+export { QueueService, type ProcessStats, type QueueStats } from './queue.service.js';
 export type { QueueLimits, RemoteWorkerOptions } from './remote-workers/remote-workers.js';
 export type { JobSchedule, JobSchedules, ScheduleJobOptions, ScheduleOverlap } from './recurrence/job-schedule.js';
 export type { SchedulePage, SchedulePageQuery, Schedules, StrictOption, VersionOption } from './schedule/schedules.js';

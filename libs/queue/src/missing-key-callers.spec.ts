@@ -113,7 +113,6 @@ describe.each(CAUSES)('a caller with %s', (cause) => {
     await keyed.startOver(copied);
     expect(await blind.bulk('retry', { type: 'fails' })).toMatchObject({ count: 1, skippedBy: { missing_key: 1 } });
     expect([await stateOf(copied), await stateOf(other)]).toEqual(['dead', 'ready']);
-    expect(await blind.retryMany()).toMatchObject({ ids: [], skippedBy: { missing_key: 1 } });
     expect(await blind.bulk('retry', { type: 'fails' }, { force: true })).toMatchObject({ count: 1 });
   });
 

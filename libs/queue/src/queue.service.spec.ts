@@ -177,7 +177,7 @@ describe('QueueService', () => {
     await expect(queue.cancel('nobody')).rejects.toMatchObject({ code: 'not_found' });
     const { id } = await queue.enqueue({ type: 'a', payload: [1] });
     expect((await queue.list({ state: 'ready' })).jobs).toMatchObject([{ id, payload: [1] }]);
-    await expect(queue.redrive(id)).rejects.toMatchObject({ code: 'not_dead' });
+    await expect(queue.retry(id)).rejects.toMatchObject({ code: 'not_dead' });
     expect(await queue.cancel(id)).toMatchObject({ id, state: 'cancelled', payload: [1] });
     await expect(queue.cancel(id)).rejects.toMatchObject({ code: 'already_finished' });
   });

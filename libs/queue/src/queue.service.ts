@@ -44,7 +44,7 @@ import { BacklogRefresh } from './maintenance/backlog-refresh.js';
 import { Ancestry } from './management/ancestry.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
-import { retryPage, runBulk } from './management/bulk.js';
+import { runBulk } from './management/bulk.js';
 import { JobEdits, type JobChange } from './management/job-edits.js';
 import { listJobs, searchJobs, toListedJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
 import { countQueue } from './management/queue-counts.js';
@@ -73,9 +73,6 @@ export interface QueueStats extends ProcessStats {
   /** The number of stored jobs in each state, across all processes. */
   readonly counts: JobCounts;
 }
-
-/** @deprecated Use `BulkFilter` with {@link QueueService.bulk}. This is the argument of `retryMany`. */
-export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
@@ -116,7 +113,6 @@ export class QueueService {
   static {
     rejectTransactions(this.prototype, ['update', 'cancel', 'retry', 'startOver', 'runNow', 'delete', 'bulk', 'purge']);
     rejectTransactions(this.prototype, ['pause', 'resume', 'pauseGroup', 'resumeGroup']);
-    rejectTransactions(this.prototype, ['redrive', 'promote', 'forget', 'retryMany', 'redriveMany']);
   }
 
   /** @param pool the workers of this process, if any. With a pool, jobs that neither it nor a remote handler can run are rejected. */
@@ -456,9 +452,9 @@ export class QueueService {
   retry(id: string): Promise<Job>;
   async retry(id: string, options?: { from?: string }): Promise<Job> {
     if (typeof options !== 'number') this.#warnings.warnIfUnknown('retry', options, ['from']);
-    if (options?.from === undefined) return this.redrive(id);
     this.#assertAccepting();
-    return retryFrom(this.storage, id, options.from, () => this.redrive(id));
+    const retry = async (): Promise<Job> => toJob(await shown(this.storage, await this.storage.redrive(id)));
+    return options?.from === undefined ? retry() : retryFrom(this.storage, id, options.from, retry);
   }
 
   /**
@@ -496,9 +492,9 @@ export class QueueService {
 
   /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */
   runNow(id: string): Promise<Job>;
-  runNow(id: string, extra?: unknown): Promise<Job> {
+  async runNow(id: string, extra?: unknown): Promise<Job> {
     this.#warnings.warnIfOptions('runNow', extra);
-    return this.promote(id);
+    return toJob(await shown(this.storage, await this.#edits.runNow(id, await getIfAllowed(this.storage, id))));
   }
 
   /** @internal Gives the job's wait a new deadline for a remote client that cannot read the job. `move` makes the client's call. */
@@ -596,53 +592,6 @@ export class QueueService {
     if (!this.pool) void this.fleet.figures.close();
     // The pool's own hook may run later. Until then the pool would start jobs whose handlers cannot enqueue.
     this.pool?.drain();
-  }
-
-  // The deprecated names follow. `retry` and `runNow` call them, so that a subclass that overrides an old name still changes both.
-
-  /** @deprecated Use {@link retry}. */
-  async redrive(id: string): Promise<Job> {
-    this.#assertAccepting();
-    return toJob(await shown(this.storage, await this.storage.redrive(id)));
-  }
-
-  /** @deprecated Use {@link runNow}. */
-  async promote(id: string): Promise<Job> {
-    return toJob(await shown(this.storage, await this.#edits.runNow(id, await getIfAllowed(this.storage, id))));
-  }
-
-  /**
-   * Deletes a finished job and resolves with it. Rejects with `not_found`, and with `not_finished` for any other job.
-   *
-   * @deprecated Use {@link delete}, which also deletes a waiting job and resolves with a boolean.
-   */
-  async forget(id: string): Promise<Job> {
-    const job = await this.storage.forget(id);
-    await this.#cancelledRuns.remove(id, job);
-    return toJob(await shown(this.storage, job));
-  }
-
-  /**
-   * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
-   * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
-   * It skips the same jobs as {@link bulk}, and counts them in `skippedBy`. It also logs a warning if their work was started over or undone.
-   * Like {@link bulk}, it reports and logs `parentMovedOn`.
-   *
-   * @deprecated Use {@link bulk} with the action `retry`, which processes all pages.
-   */
-  retryMany(
-    query: RetryQuery = {},
-  ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
-    return this.redriveMany(query);
-  }
-
-  /** @deprecated Use {@link bulk} with the action `retry`, which processes all pages. */
-  redriveMany(
-    query: RetryQuery = {},
-  ): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy']; parentMovedOn?: number }> {
-    const known = LIST_FIELDS.filter((field) => field !== 'state');
-    this.#warnings.warnIfUnknown('retryMany', query, known, ['payload']);
-    return retryPage(this.#bulk, query, this.#log);
   }
 
   #assertAccepting(): void {

@@ -181,7 +181,7 @@ describe('WorkerPool', () => {
     const id = await fixture.enqueue('job', { maxAttempts: 1 });
     (await fixture.entry(1)).reject(new Error('no'));
     await fixture.inState(id, 'dead');
-    await fixture.queue.redrive(id);
+    await fixture.queue.retry(id);
     const second = await fixture.entry(2);
     expect(second.ctx.attempt).toBe(1);
     second.resolve();

@@ -350,11 +350,6 @@ export class WorkerPool {
     return this.#finishing;
   }
 
-  /** @deprecated Use {@link finish}. */
-  stop(): Promise<void> {
-    return this.finish();
-  }
-
   /** Skips the rest of the grace period, or all of it if {@link finish} is called later. */
   hurry(): void {
     this.#hurried = true;

@@ -41,7 +41,7 @@ async function openOrchd(settings) {
       pool.start();
     },
     async close() {
-      await pool?.stop();
+      await pool?.finish();
       await storage.close();
     },
   };

@@ -76,7 +76,7 @@ function orchd(settingsFor) {
       // The pool only polls schedules if the process has a QueueService.
       new QueueService(storage, registry, {}, pool);
       pool.start();
-      return { close: () => pool.stop().then(() => storage.close()) };
+      return { close: () => pool.finish().then(() => storage.close()) };
     },
   };
 }

@@ -34,7 +34,7 @@ export async function orchd(settings) {
       });
       pool.start();
     });
-    await pool.stop();
+    await pool.finish();
   }
 
   async function assertStackTrace() {

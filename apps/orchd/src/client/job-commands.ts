@@ -35,12 +35,10 @@ const CHANGE_FLAGS: RequestFlags<JobChangeDto> = {
   run_at: ['--at <timestamp>', 'run at a time such as 2027-01-31T08:00:00Z', word],
 };
 
-// The actions use the deprecated routes, because every version of the service understands them.
 const RETRY: JobAction = {
   verb: 'Retry',
   pastTense: 'Retried',
-  apply: (service, job, { fromStep: from }) =>
-    from === undefined ? service.post(`${job}/redrive`) : service.post(`${job}/retry`, { from }),
+  apply: (service, job, { fromStep: from }) => service.post(`${job}/retry`, { from }),
 };
 const RUN: JobAction = {
   verb: 'Run',
@@ -51,20 +49,13 @@ const DELETE: JobAction = {
   verb: 'Delete',
   pastTense: 'Deleted',
   defaultState: 'dead',
-  apply: (service, job) =>
-    service.post<JobDto>(`${job}/forget`).catch((error: unknown) => {
-      if (error instanceof ServiceRejection && error.code === 'not_finished') return service.post<JobDto>(`${job}/delete`);
-      throw error;
-    }),
+  apply: (service, job) => service.post(`${job}/delete`),
 };
 const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
-  // An older service would ignore these options on the original route.
   apply: (service, job, { children, force, dead }) =>
-    (children ?? force ?? dead)
-      ? service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true', dead: dead && 'true' })
-      : service.delete(job),
+    service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true', dead: dead && 'true' }),
 };
 
 export function addJobCommands(program: Command): void {

@@ -162,7 +162,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** Returns the path of one job, queue, schedule or process. A URL drops dot segments, so `/jobs/./redrive` would retry every dead job. */
+/** Returns the path of one job, queue, schedule or process. A URL drops dot segments, so `/jobs/../stats` would reach another route. */
 export function pathOf(collection: 'jobs' | 'queues' | 'schedules' | 'processes' | 'queue-settings', name: string): string {
   if (/^\.{0,2}$/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid ${collection === 'jobs' ? 'job ID' : 'name'}`);
   return `/${collection}/${encodeURIComponent(name)}`;

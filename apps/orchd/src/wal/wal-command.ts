@@ -34,7 +34,6 @@ export function addWalCommands(program: Command): void {
     .command('salvage')
     .description('copy all intact records to a new log, and list what was lost')
     .argument('<dir>', 'data directory', directory)
-    .argument('[new_dir]', 'deprecated; use --to', directory)
     .option('--to <new_dir>', 'directory for the new log', directory)
     .action(salvageLog);
 }
@@ -67,10 +66,8 @@ async function* dumpLog(dir: string): AsyncGenerator<string> {
   }
 }
 
-async function salvageLog(dir: string, operand: string | undefined, flags: { to?: string }): Promise<void> {
-  const to = flags.to ?? operand;
+async function salvageLog(dir: string, { to }: { to?: string }): Promise<void> {
   if (to === undefined) throw new UsageError('--to <new_dir> is required');
-  if (flags.to !== undefined && operand !== undefined) throw new UsageError('the new directory can be given only once');
   const { salvage, verdictLine, lossLine } = await loadTools();
   const { before, lost, after } = await salvage(dir, to);
   print([verdictLine(dir, before), ...lost.map(lossLine), verdictLine(to, after), ''].join('\n'));

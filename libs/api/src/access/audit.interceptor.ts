@@ -40,7 +40,7 @@ export class AuditInterceptor implements NestInterceptor {
   }
 }
 
-/** Some routes ignore undeclared input. It is left out, because it could be anything, including a token. */
+/** Undeclared input is left out, because the application may have added anything to the request, including a token. */
 function declaredInput(request: HttpRequest, operation: OperationOptions | undefined): Record<string, unknown> {
   const query = operation?.query && undoRenaming(request, dtoFields(operation.query));
   const declared = (dto: DtoClass | undefined, values: unknown): [string, unknown][] =>

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
 import { OrchdError, StorageAdapter } from '@orchd/storage';
 import { as, ROUTES, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import { AuditTrail } from './audit-trail.js';
+import type { BulkStepDto } from '../jobs/job.dto.js';
 import { AuditInterceptor } from './audit.interceptor.js';
 import type { AuditDto } from './access.dto.js';
 
@@ -32,16 +33,16 @@ async function addDeadJobs(count: number): Promise<void> {
 it('records who made a change, with its filter and count, and lists the newest first', async () => {
   await addDeadJobs(3);
   await api.call('POST', '/jobs/job-0/delete', as('operate'));
-  await api.call('POST', '/jobs/retry?queue=mail', as('operate'));
+  await api.call('POST', '/bulk/retry?queue=mail', as('operate'));
   const at = expect.any(Number) as unknown;
   expect(await trail()).toEqual([
-    { at, who: 'operate', action: 'retryJobs', call: 'POST /jobs/retry', input: { queue: 'mail' }, count: 2 },
+    { at, who: 'operate', action: 'applyBulkAction', call: 'POST /bulk/retry', input: { queue: 'mail' }, count: 2 },
     { at, who: 'operate', action: 'deleteJob', call: 'POST /jobs/job-0/delete', input: {}, job: { type: 't' }, count: 1 },
   ]);
   expect(await trail('?limit=1')).toHaveLength(1);
   expect(lines).toEqual([
     'operate called POST /jobs/job-0/delete on {"type":"t"}: count 1',
-    'operate called POST /jobs/retry with {"queue":"mail"}: count 2',
+    'operate called POST /bulk/retry with {"queue":"mail"}: count 2',
   ]);
 });
 
@@ -69,7 +70,8 @@ it('covers exactly the routes that change something with the scope `operate`', a
 it('records neither payloads, tokens nor rejected calls', async () => {
   await addDeadJobs(1);
   await api.call('PUT', '/schedules/s', as('operate'), { type: 't', cron: '0 0 1 1 *', payload: { password: 'hunter2' } });
-  await api.call('POST', '/jobs/job-0/forget?token=hunter2', as('operate'), { token: 'hunter2' });
+  await api.call('POST', '/jobs/job-0/delete?token=hunter2', as('operate'), { token: 'hunter2' });
+  await api.call('POST', '/jobs/job-0/delete', as('operate'));
   await api.call('POST', '/jobs/missing/delete', as('operate'));
   await api.call('POST', '/queues/mail/pause', as('read'));
   const entries = await trail();
@@ -92,7 +94,8 @@ it('logs a change that cannot be stored, and does not fail the call', async () =
 it('adds the steps of a bulk action to one entry, but not those with another filter', async () => {
   await addDeadJobs(6);
   const step = async (query: string) =>
-    (await api.call<{ next_cursor: string }>('POST', `/jobs/retry?limit=1&${query}`, as('operate'))).body.next_cursor;
+    (await api.call<BulkStepDto>('POST', `/bulk/retry?limit=1&as_of=${Number.MAX_SAFE_INTEGER}&${query}`, as('operate'))).body
+      .cursor_at_limit;
   let cursor = await step('queue=mail');
   await api.call('POST', '/queues/other/pause', as('operate'));
   for (let i = 0; i < 3; i++) cursor = await step(`queue=mail&cursor=${cursor}`);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
-import { createQueue, type DurableContext } from '@orchd/queue/standalone';
+import { createQueue, type WorkflowContext } from '@orchd/queue/standalone';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { setImmediate } from 'node:timers/promises';
@@ -15,7 +15,7 @@ const handlers = {
   quick: () => undefined,
   slow: () => new Promise<void>((resolve) => clock.setTimer(1000, resolve)),
   failing: { handle: () => Promise.reject(new Error('503')), backoff: { delayMs: HOUR } },
-  sleeping: (_job: unknown, ctx: DurableContext) => ctx.sleep('wait', HOUR),
+  sleeping: (_job: unknown, ctx: WorkflowContext) => ctx.sleep('wait', HOUR),
 };
 let clock: ManualClock;
 let adapter: MemoryStorageAdapter;

@@ -12,8 +12,8 @@ const MAX_NAME_LENGTH = 100;
 
 /**
  * Makes sure that no input is silently ignored, because it may have been meant to restrict the call, as in `?for=60` on a pause.
- * Undeclared input is rejected. A lenient route runs anyway, and reports the input in a response header and once in the log.
- * Numbers that the JSON parser may have rounded are reported in the same way.
+ * Undeclared input is rejected. An unparsed body, and a number that the JSON parser may have rounded, are reported in a response header and
+ * once in the log.
  */
 @Injectable()
 export class InputGuard implements CanActivate {
@@ -26,15 +26,13 @@ export class InputGuard implements CanActivate {
     const http = context.switchToHttp();
     const request = http.getRequest<HttpRequest>();
     const problems = undeclaredInput(operation, request);
-    if (problems.size > 0 && !operation.lenient) throw invalidFields(problems);
+    if (problems.size > 0) throw invalidFields(problems);
 
-    const ignored = [...problems.keys()];
     const takesBody = operation.body !== undefined || operation.anyBody;
     const isUnparsed = hasUnparsedBody(request);
-    if (!takesBody && (isUnparsed || hasBodyWithoutFields(request))) ignored.push('body');
     const rounded = fieldWithUnsafeNumber(request.body);
     const warnings = Object.entries({
-      'ignored input that this call does not accept': ignored,
+      'ignored input that this call does not accept': !takesBody && (isUnparsed || hasBodyWithoutFields(request)) ? ['body'] : [],
       'ignored input that was not parsed, which requires the content type application/json and a JSON parser in the application':
         takesBody && isUnparsed ? ['body'] : [],
       'may have rounded a number above 2^53, which should be sent as a string': rounded === undefined ? [] : [rounded],
@@ -76,14 +74,17 @@ function isUnsafe(value: unknown): boolean {
   return typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
 }
 
-function undeclaredInput({ query, body, anyBody }: OperationOptions, request: HttpRequest): FieldProblems {
+function undeclaredInput({ query, anyQuery, body, anyBody }: OperationOptions, request: HttpRequest): FieldProblems {
   const problems: FieldProblems = new Map();
   const add = (name: string, advice: string | null): unknown =>
     problems.set(fieldPath('', name), advice ?? 'is not a parameter of this call');
-  for (const name of Object.keys(query ? undoRenaming(request, dtoFields(query)) : request.query)) {
+  const isRead = request.method === 'GET' || request.method === 'HEAD';
+  for (const name of anyQuery ? [] : Object.keys(query ? undoRenaming(request, dtoFields(query)) : request.query)) {
+    // Clients such as jQuery add a parameter like `_=1700000000` to bypass caches.
+    if (isRead && name.startsWith('_')) continue;
     if (!declares(query, name)) add(name, declares(body, name) ? 'belongs in the request body' : null);
   }
-  if (body === undefined && !anyBody && request.method !== 'GET' && request.method !== 'HEAD') {
+  if (body === undefined && !anyBody && !isRead) {
     for (const name of Object.keys(request.body ?? {})) add(name, declares(query, name) ? 'belongs in the query string' : null);
   }
   return problems;

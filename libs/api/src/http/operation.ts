@@ -12,6 +12,8 @@ export interface OperationOptions {
   /** The scope that a caller needs, which `AccessGuard` checks. `any` admits every known caller. Default: `operate`. */
   readonly scope?: Scope | 'any';
   readonly query?: DtoClass;
+  /** The route ignores its query string, to which a scraper may add parameters of its own. */
+  readonly anyQuery?: true;
   readonly body?: DtoClass;
   /** The body is an optional JSON value of any type. */
   readonly anyBody?: true;
@@ -19,8 +21,6 @@ export interface OperationOptions {
   readonly maxBatch?: number;
   /** Describes each success status, and the error statuses that are specific to the route. */
   readonly responses: Readonly<Record<number, string>>;
-  /** Reports undeclared input with a warning instead of a 400. Set it only on routes that version 0.2.0 accepted such input on. */
-  readonly lenient?: true;
   /** Whether the route reads the `Idempotency-Key` header. */
   readonly idempotencyKey?: true;
   /** The media type of a successful response that the route writes itself. */

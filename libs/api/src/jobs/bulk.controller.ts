@@ -8,7 +8,7 @@ import type { HttpRequest } from '../http/http-message.js';
 import { toJobFilter } from './job-search.js';
 import { Operation } from '../http/operation.js';
 import { sentQuery } from '../http/renamed-query.js';
-import { SKIP_DESCRIPTIONS, type BulkWarnings } from '../display/index.js';
+import { SKIP_DESCRIPTIONS } from '../display/index.js';
 import { dtoFields, readQuery } from '../validation/dto-check.js';
 
 /** A step is short enough for any proxy and for a progress bar. */
@@ -81,16 +81,20 @@ export class BulkController {
   }
 }
 
-/** Converts the skipped jobs and the warnings, which `POST /jobs/retry` also reports. */
-export function toBulkDetails(report: Partial<BulkReport>): Pick<BulkStepDto, 'skipped_by' | 'missing_key'> & BulkWarnings {
+function toStepDto(report: BulkReport): BulkStepDto {
   const { missing_key, ...others } = report.skippedBy ?? {};
   const reasons = report.skippedBy && (Object.entries(others) as [SkipReason, number][]);
-  const skipped_by = reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] }));
-  return { skipped_by, missing_key, parent_moved_on: report.parentMovedOn, scheduled_runs: report.scheduledRuns };
-}
-
-function toStepDto({ count, skipped, asOf, nextCursor, cursorAtLimit, ...details }: BulkReport): BulkStepDto {
-  return { count, skipped, ...toBulkDetails(details), as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
+  return {
+    count: report.count,
+    skipped: report.skipped,
+    skipped_by: reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] })),
+    missing_key,
+    parent_moved_on: report.parentMovedOn,
+    scheduled_runs: report.scheduledRuns,
+    as_of: report.asOf,
+    next_cursor: report.nextCursor,
+    cursor_at_limit: report.cursorAtLimit,
+  };
 }
 
 /** With `orchd/http`, the error comes from another copy of the code, so `instanceof` would not recognize it. */

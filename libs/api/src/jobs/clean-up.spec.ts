@@ -75,7 +75,7 @@ it('continues a failed clean-up with a bulk retry, and then retries neither the 
     count: 0,
     skippedBy: { cleaned_up: 1, parent_acted: 1 },
   });
-  expect((await post('/jobs/retry')).body).toMatchObject({ ids: [], skipped_by: [{ reason: 'parent_acted', count: 1 }] });
+  expect((await post('/bulk/retry?all=true')).body).toMatchObject({ ids: [], skipped_by: [{ reason: 'parent_acted', count: 1 }] });
   expect(await queue.bulk('retry', { states: ['cancelled'] }, { force: true })).toMatchObject({ count: 0, skippedBy: { cleaned_up: 1 } });
 });
 

@@ -1,12 +1,11 @@
-import { Delete, Get, Inject, Patch, Post, Req, Res } from '@nestjs/common';
+import { Get, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { InvalidArgumentError, OrchdError, type JobState } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
-import { toBulkDetails } from './bulk.controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';
-import type { AcceptedJobDto, JobDto, RedrivenDto } from './job.dto.js';
-import { CancelJobQueryDto, RetryJobQueryDto, RetryJobsQueryDto, RetryPreviewQueryDto, RunJobQueryDto } from './query.dto.js';
+import type { AcceptedJobDto, JobDto } from './job.dto.js';
+import { CancelJobQueryDto, RetryJobQueryDto, RetryPreviewQueryDto, RunJobQueryDto } from './query.dto.js';
 import type { RetryPreviewDto } from './timeline.dto.js';
 import type { HttpReply, HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -32,7 +31,6 @@ const START_OVER = {
   ...NOT_FOUND,
   409: '`not_dead`: it is unfinished, or done and `done` is not set. `conflict`: it is a child, was enqueued with children, was emptied, died during its clean-up, or has a different copy.',
 };
-const RETRY_MANY = { 200: 'The jobs that are ready again.' };
 const RUN = {
   200: 'The job. It is unchanged if it was already ready or running. If it has `waits_for`, it has not been started.',
   ...FINISHED,
@@ -49,7 +47,6 @@ const UPDATE = {
   409: '`not_finished`: it is running. `already_finished`: it is done, or it has finished and `run_at` was sent. `conflict`: it was emptied.',
 };
 const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job is running.' };
-const FORGET = { ...DELETE, 409: '`not_finished`: the job has not finished.' };
 
 @ApiController('jobs', { tag: 'Jobs' })
 export class JobActionsController {
@@ -102,7 +99,7 @@ export class JobActionsController {
 
   /** Run a delayed job now. A job in a group still needs a slot. */
   @Post(':id/run')
-  @Operation({ id: 'runJob', scope: 'operate', query: RunJobQueryDto, lenient: true, responses: RUN })
+  @Operation({ id: 'runJob', scope: 'operate', query: RunJobQueryDto, responses: RUN })
   async runNow(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { id } = http.params;
     const job = readQuery(RunJobQueryDto, http).keep_waiting === 'true' ? await this.queue.getWithPlaceholders(id) : null;
@@ -133,63 +130,5 @@ export class JobActionsController {
     const job = await this.queue.getWithPlaceholders(params.id);
     if (job === null || !(await this.queue.delete(params.id))) throw new OrchdError('not_found', `there is no job ${params.id}`);
     return toJobDto(job);
-  }
-
-  // The deprecated routes follow. The OpenAPI document takes each replacement from its `@deprecated` tag.
-
-  /**
-   * Retry a page of dead jobs. Repeat the request with `next_cursor` until that is null.
-   *
-   * @deprecated Use `POST /bulk/retry` instead.
-   */
-  @Post('retry')
-  @Operation({ id: 'retryJobs', scope: 'operate', query: RetryJobsQueryDto, responses: RETRY_MANY })
-  async retryMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
-    const { ids, nextCursor, ...details } = await this.queue.redriveMany(readQuery(RetryJobsQueryDto, http));
-    return { ids, next_cursor: nextCursor, ...toBulkDetails(details) };
-  }
-
-  /**
-   * Alias of `POST /jobs/{id}/retry`.
-   *
-   * @deprecated Use `POST /jobs/{id}/retry` instead.
-   */
-  @Post(':id/redrive')
-  @Operation({ id: 'redriveJob', scope: 'operate', query: RetryJobQueryDto, lenient: true, responses: RETRY })
-  redrive(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
-    return this.retry(http);
-  }
-
-  /**
-   * Alias of `POST /jobs/retry`.
-   *
-   * @deprecated Use `POST /bulk/retry` instead.
-   */
-  @Post('redrive')
-  @Operation({ id: 'redriveJobs', scope: 'operate', query: RetryJobsQueryDto, responses: RETRY_MANY })
-  redriveMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
-    return this.retryMany(http);
-  }
-
-  /**
-   * Alias of `POST /jobs/{id}/cancel`. It does not delete the job.
-   *
-   * @deprecated Use `POST /jobs/{id}/cancel` instead.
-   */
-  @Delete(':id')
-  @Operation({ id: 'cancelJob', scope: 'operate', query: CancelJobQueryDto, lenient: true, responses: CANCEL })
-  cancelByDelete(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    return this.cancel(http, reply);
-  }
-
-  /**
-   * Like `POST /jobs/{id}/delete`, but only for a finished job.
-   *
-   * @deprecated Use `POST /jobs/{id}/delete` instead.
-   */
-  @Post(':id/forget')
-  @Operation({ id: 'forgetJob', scope: 'operate', lenient: true, responses: FORGET })
-  async forget(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
-    return toJobDto(await this.queue.forget(params.id));
   }
 }

@@ -244,24 +244,6 @@ export interface QueueCountsDto {
   readonly cancelled?: number;
 }
 
-/**
- * The result of retrying a page of dead jobs.
- *
- * @deprecated Use `BulkStepDto` with `POST /bulk/retry`.
- */
-export interface RedrivenDto {
-  /** The jobs that were dead and are now ready. */
-  readonly ids: readonly string[];
-  /** The `cursor` for the next page, or null on the last page. */
-  readonly next_cursor: string | null;
-  /** The skipped jobs by reason. It is absent if no job was skipped. */
-  readonly skipped_by?: readonly SkippedJobsDto[];
-  /** How many jobs were skipped because the service lacks their encryption key, if any. `skipped_by` does not list them. */
-  readonly missing_key?: number;
-  /** How many of the retried jobs have a parent that is done, is gone or has continued after their failure. It is absent if none has. */
-  readonly parent_moved_on?: number;
-}
-
 /** A job that has been stored. */
 export interface AcceptedJobDto {
   readonly id: string;

@@ -37,7 +37,6 @@ export class JobsController {
     id: 'acceptJob',
     scope: 'enqueue',
     body: JobRequestDto,
-    lenient: true,
     idempotencyKey: true,
     headers: { Location: 'The path of the job.' },
     responses: {
@@ -59,7 +58,6 @@ export class JobsController {
     id: 'acceptBatch',
     scope: 'enqueue',
     body: BatchRequestDto,
-    lenient: true,
     responses: { 200: 'All of the jobs were accepted before.', 201: 'The jobs were enqueued.', 409: KEY_CONFLICT },
   })
   async enqueueBatch(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedBatchDto> {
@@ -78,7 +76,6 @@ export class JobsController {
     id: 'getJob',
     scope: 'read',
     query: GetJobQueryDto,
-    lenient: true,
     responses: { 200: 'The job.', 404: 'The job does not exist.', 409: NO_KEY },
   })
   async get(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {

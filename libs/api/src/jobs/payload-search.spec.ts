@@ -35,7 +35,7 @@ describe('GET /jobs?payload=', () => {
     }
   });
 
-  it.each(['/bulk/delete', '/jobs/retry', '/jobs/redrive'])('is rejected by %s, and stays out of the audit trail', async (path) => {
+  it.each(['/bulk/delete', '/bulk/retry'])('is rejected by %s, and stays out of the audit trail', async (path) => {
     expect((await api.call('POST', `${path}?type=t&payload=hunter2`, admin)).status).toBe(400);
     expect(await api.call('GET', '/audit', admin)).toMatchObject({ status: 200, text: expect.not.stringContaining('hunter2') });
   });

@@ -35,17 +35,6 @@ export class QueueAndTypeQueryDto {
   readonly type?: string;
 }
 
-/** @deprecated Use `BulkQueryDto` with `POST /bulk/retry`. These are the query parameters of `POST /jobs/retry`. */
-export class RetryJobsQueryDto extends QueueAndTypeQueryDto {
-  /** The page size. Default: 100. */
-  @IsInteger(1, LIMITS.list)
-  readonly limit?: number;
-
-  /** The `next_cursor` of the previous page. */
-  @Matches(ID_PATTERN)
-  readonly cursor?: string;
-}
-
 /** The filters that lists and bulk actions share. A job must match all of them. */
 export class JobFilterQueryDto extends QueueAndTypeQueryDto {
   /**

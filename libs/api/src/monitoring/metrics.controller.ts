@@ -143,7 +143,7 @@ export class MetricsController {
 
   /** Get metrics in the Prometheus text format. The request never waits for the disk. */
   @Get()
-  @Operation({ id: 'getMetrics', scope: 'read', lenient: true, responses: { 200: 'The metrics.' } })
+  @Operation({ id: 'getMetrics', scope: 'read', anyQuery: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
     await this.queue.backlogRefresh.run();

@@ -26,7 +26,7 @@ export class StatsController {
    * 10,000 jobs if the request has `Cache-Control: max-stale`.
    */
   @Get()
-  @Operation({ id: 'getStats', scope: 'read', lenient: true, responses: { 200: 'The statistics.' } })
+  @Operation({ id: 'getStats', scope: 'read', responses: { 200: 'The statistics.' } })
   @NoStore()
   async get(@Req() http: HttpRequest): Promise<StatsDto> {
     await this.queue.backlogRefresh.run();

@@ -49,14 +49,14 @@ export class SchedulesController {
 
   /** Preview the next three runs of a timing. Nothing is stored. */
   @Post('preview')
-  @Operation({ id: 'previewSchedule', scope: 'read', body: ScheduleTimingDto, lenient: true, responses: { 200: 'The runs.' } })
+  @Operation({ id: 'previewSchedule', scope: 'read', body: ScheduleTimingDto, responses: { 200: 'The runs.' } })
   preview(@Req() http: HttpRequest): NextRunsDto {
     return { next_runs: this.queue.schedules.preview(toScheduleTiming(readBody(ScheduleTimingDto, http)), { strict: true }) };
   }
 
   /** Get a schedule with its payload. */
   @Get(':name')
-  @Operation({ id: 'getSchedule', scope: 'read', lenient: true, responses: SCHEDULE })
+  @Operation({ id: 'getSchedule', scope: 'read', responses: SCHEDULE })
   async get(@Req() http: HttpRequest<'name'>): Promise<ScheduleDto> {
     const schedule = await this.queue.schedules.get(http.params.name);
     if (schedule === null) throw new OrchdError('not_found', 'there is no such schedule');

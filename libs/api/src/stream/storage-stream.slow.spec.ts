@@ -292,7 +292,7 @@ describe('the audit trail', () => {
   it('has one entry for the steps that the API of a client reports', async () => {
     const ofClient = new AuditTrail(await connectAs('operate'));
     for (const input of [{}, { cursor: 'a' }, { cursor: 'b' }]) {
-      await ofClient.record({ who: 'ada', action: 'retryJobs', call: 'POST /jobs/retry', input, count: 100 });
+      await ofClient.record({ who: 'ada', action: 'applyBulkAction', call: 'POST /bulk/retry', input, count: 100 });
     }
     expect(await trail()).toMatchObject([{ who: 'ada', via: 'operate', count: 300 }]);
   });

@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import type { HandlerContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { createTestQueue } from '../testing/create-test-queue.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
@@ -14,7 +14,7 @@ describe('a wait for a signal', () => {
   });
   afterEach(() => f.close());
 
-  async function run(handler: (ctx: HandlerContext) => unknown, options?: HandlerOptions): Promise<void> {
+  async function run(handler: (ctx: WorkflowContext) => unknown, options?: HandlerOptions): Promise<void> {
     f.registry.register('main', (_, ctx) => handler(ctx), options);
     f.pool.start();
     await f.enqueue('main', { id: ID, maxAttempts: 1 });
@@ -103,7 +103,7 @@ describe('a wait for a signal', () => {
     expect(await result()).toMatchObject({ value: 1 });
   });
 
-  it.each<[string, (ctx: HandlerContext) => unknown]>([
+  it.each<[string, (ctx: WorkflowContext) => unknown]>([
     ['name: must match', (ctx) => ctx.waitForSignal('a b')],
     ['signal: must match', (ctx) => ctx.waitForSignal('a b', { signal: '' })],
     ['not an AbortSignal', (ctx) => ctx.waitForSignal('a', { signal: ctx.signal as never })],

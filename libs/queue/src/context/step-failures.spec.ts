@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import type { DurableContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { culpritValue } from '../saved/step-format.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
@@ -20,7 +20,7 @@ describe('a step that fails', () => {
   afterEach(() => f.close());
 
   /** Runs a step that fails in its first `failures` runs. */
-  function step(ctx: DurableContext, name: string, failures = 0, error: Error = new Declined(`${name} declined`)): Promise<string> {
+  function step(ctx: WorkflowContext, name: string, failures = 0, error: Error = new Declined(`${name} declined`)): Promise<string> {
     return ctx.step(name, () => {
       ran.push(name);
       if (ran.filter((each) => each === name).length <= failures) throw error;
@@ -29,7 +29,7 @@ describe('a step that fails', () => {
   }
 
   /** Runs the job to its end, and skips all sleeps. */
-  async function finish(handler: (ctx: DurableContext) => unknown) {
+  async function finish(handler: (ctx: WorkflowContext) => unknown) {
     f.registry.register('main', (_, ctx) => handler(ctx));
     const id = await f.enqueue('main', { backoff: { baseMs: 0 } });
     await until(async () => {
@@ -96,7 +96,7 @@ describe('a step that fails', () => {
     expect((await f.queue.saved(job.id, { of: 'steps' })).values.filter(({ name }) => name === 'poll')).toMatchObject([{ value: 'poll' }]);
   });
 
-  it.each<[string, (ctx: DurableContext) => Promise<unknown>]>([
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
     ['a step that cleans up', (ctx) => step(ctx, 'card', 1).finally(() => step(ctx, 'log'))],
     [
       'Promise.allSettled',

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import * as v from 'valibot';
 import { z } from 'zod';
 import { createQueue, defineJob } from '../standalone/index.js';
-import type { CreateQueueOptions, HandlerContext, JobRequest, Queue, Schema } from '../standalone/index.js';
+import type { CreateQueueOptions, WorkflowContext, JobRequest, Queue, Schema } from '../standalone/index.js';
 import { SandboxFixture } from '../worker-pool/sandbox/sandbox.fixture.js';
 import { withSchemas } from './with-schemas.js';
 
@@ -50,7 +50,7 @@ describe('defineJob', () => {
     const stamp = defineJob<{ at: Date }, { at: Date }>('stamp');
     const length = defineJob('length', { payload: z.string(), result: z.number() });
     const parent = defineJob('parent');
-    const plain = (ctx: HandlerContext): number => ctx.attempt;
+    const plain = (ctx: WorkflowContext): number => ctx.attempt;
     const queue = await open({
       handlers: [
         stamp.handler(({ payload }) => ({ at: new Date(payload.at satisfies string) })),
@@ -280,7 +280,10 @@ describe('A result schema', () => {
   it('applies to the result of ctx.complete instead of the returned value', async () => {
     const completions: unknown[] = [];
     const run = (result: unknown) => {
-      const handler = withSchemas({ handle: (_, ctx: HandlerContext) => ctx.complete({ transaction: {} as never, result }) }, echo.options);
+      const handler = withSchemas(
+        { handle: (_, ctx: WorkflowContext) => ctx.complete({ transaction: {} as never, result }) },
+        echo.options,
+      );
       return handler.handle({} as never, { complete: (completion: { result: unknown }) => completions.push(completion.result) } as never);
     };
     await run({ id: 1, secret: 'x' });

@@ -4,7 +4,7 @@ import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-typ
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import { recognizeAcrossCopies } from './across-copies.js';
-import type { JobContext, TransactionalContext } from './job-context.js';
+import type { Completion, JobContext } from './job-context.js';
 import type { Eventual } from './observable.js';
 import type { StepOptions } from './step-options.js';
 
@@ -18,7 +18,7 @@ import type { StepOptions } from './step-options.js';
  *
  * Later versions may add members, so build a mock with `createMockContext` from `orchd/testing` rather than by hand.
  */
-export interface WorkflowContext extends HandlerContext {
+export interface WorkflowContext extends JobContext {
   /**
    * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
    * that is not JSON or exceeds 1 MiB makes the job dead.
@@ -39,6 +39,20 @@ export interface WorkflowContext extends HandlerContext {
   /** This form lets a test's own context implement `step` without supporting Observables. */
   step<T>(this: void, name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
+   * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.
+   * Commit your writes first, or pass `transaction`. Otherwise the cursor stays saved after a rollback, as under `@Transactional()`.
+   *
+   * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
+   */
+  save(this: void, cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void>;
+  /** Resolves with the last value passed to {@link save} in any delivery of this job, or with undefined if there is none. */
+  cursor<T = number>(this: void): Promise<T | undefined>;
+  /**
+   * Waits for `ms` milliseconds without occupying a worker or using an attempt. It finishes this delivery and throws {@link JobSuspended},
+   * and resolves in a later delivery. Running the job now stops the sleep early.
+   */
+  sleep(this: void, name: string, ms: number): Promise<void>;
+  /**
    * Waits like `ctx.sleep` for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
    * has taken, even one that arrived before the job first ran.
    *
@@ -47,7 +61,13 @@ export interface WorkflowContext extends HandlerContext {
    *
    * `options.timeoutMs` stops waiting after that many milliseconds, or when the job is run now. It defaults to no limit.
    */
-  readonly waitForSignal: DefinedSignalWait & HandlerContext['waitForSignal'];
+  readonly waitForSignal: DefinedSignalWait & {
+    <T = unknown>(
+      name: string,
+      options?: { readonly timeoutMs?: undefined; readonly signal?: string },
+    ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
+    <T = unknown>(name: string, options?: { readonly timeoutMs?: number; readonly signal?: string }): Promise<SignalOutcome<T>>;
+  };
   /**
    * Marks a change of the handler's code. It resolves with `version - 1` for a job that older code has taken past this point, and with `version`
    * for any other job. A step that was running when its process was killed has left no record, so it does not count. The answer is saved. Give
@@ -73,6 +93,20 @@ export interface WorkflowContext extends HandlerContext {
    * like {@link sleep}. `R` is the type of their results.
    */
   outcomes<R = unknown>(this: void): WorkflowOutcomes<R>;
+  /**
+   * Sends a JSON value of up to 4 KiB to the watchers of this job or its queue, in any process. The message is not stored and can be
+   * lost. Any other value is dropped with a warning, and never fails the job.
+   */
+  send(this: void, message: unknown): void;
+  /**
+   * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and
+   * return after the commit. If the transaction is not committed, the attempt fails. It is available only to inline handlers, on a storage
+   * that supports transactions, such as PostgreSQL.
+   *
+   * Rejects with `lease_lost` if the job was cancelled or taken from this worker, or if the handler has read `ctx.signal` and that has
+   * fired. Roll back in that case.
+   */
+  complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
 }
 
 /** The second argument of `onCancel`. It shares the handler's saved steps, so a step that the handler has finished does not run again. */
@@ -118,91 +152,17 @@ export interface DefinedWorkflowContext extends WorkflowContext {
     WorkflowContext['children'];
 }
 
-// The deprecated types do not change, so that hand-written mocks of them keep compiling. A new member belongs in WorkflowContext.
-
-/** @deprecated Use {@link WorkflowContext}. */
-export interface HandlerContext extends DurableContext, TransactionalContext {
-  /** See {@link WorkflowContext.waitForSignal}. */
-  waitForSignal<T = unknown>(
-    this: void,
-    name: string,
-    options?: { readonly timeoutMs?: undefined; readonly signal?: string },
-  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
-  waitForSignal<T = unknown>(
-    this: void,
-    name: string,
-    options?: { readonly timeoutMs?: number; readonly signal?: string },
-  ): Promise<SignalOutcome<T>>;
-}
-
-/** @deprecated Use {@link DefinedWorkflowContext}. */
-export interface DefinitionContext extends HandlerContext {
-  /** See {@link DefinedWorkflowContext.step}. */
-  readonly step: (<T>(name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
-    HandlerContext['step'];
-  /** See {@link DefinedWorkflowContext.children}. */
-  readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
-    name: string,
-    requests: Iterable<Request> | AsyncIterable<Request>,
-    options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
-  ) => Promise<ChildOutcomes<ResultOf<Request['type']>>> & Pick<ChildOutcomes<ResultOf<Request['type']>>, 'results'>) &
-    HandlerContext['children'];
-}
-
-/** @deprecated Use {@link WorkflowContext}. */
-export interface DurableContext extends JobContext {
-  /** See {@link WorkflowContext.step}. */
-  step<T>(this: void, name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions): Promise<T>;
-  /** This form lets a test's own context implement `step` without supporting Observables. */
-  step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
-  /**
-   * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.
-   * Commit your writes first, or pass `transaction`. Otherwise the cursor stays saved after a rollback, as under `@Transactional()`.
-   *
-   * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
-   */
-  save(this: void, cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void>;
-  /** Resolves with the last value passed to {@link save} in any delivery of this job, or with undefined if there is none. */
-  cursor<T = number>(this: void): Promise<T | undefined>;
-  /**
-   * Waits for `ms` milliseconds without occupying a worker or using an attempt. It finishes this delivery and throws {@link JobSuspended},
-   * and resolves in a later delivery. Running the job now stops the sleep early.
-   */
-  sleep(this: void, name: string, ms: number): Promise<void>;
-  /** See {@link WorkflowContext.children}. */
-  children<C extends string = string>(
-    this: void,
-    name: string,
-    requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
-    options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
-  ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
-  /** See {@link WorkflowContext.outcomes}. */
-  outcomes<R = unknown>(this: void): ChildOutcomes<R>;
-  /**
-   * Sends a JSON value of up to 4 KiB to the watchers of this job or its queue, in any process. The message is not stored and can be
-   * lost. Any other value is dropped with a warning, and never fails the job.
-   */
-  send(this: void, message: unknown): void;
-}
-
-/**
- * A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. To call
- * `ctx.waitForSignal`, pass {@link WorkflowContext} as `Context`. The default lacks that method, so that mocks written for 0.3.0 still compile.
- */
-export type HandlerFunction<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> = {
+/** A function that runs the jobs of one type. It is declared as a method, so that `ctx` can also be a {@link DefinedWorkflowContext}. */
+export type HandlerFunction<P = unknown, R = unknown, Context = WorkflowContext> = {
   handle(job: Job<P>, ctx: Context): R | PromiseLike<R>;
 }['handle'];
 
 /** The argument of a step's function. */
-export interface StepAttempt extends StepContext {
+export interface StepAttempt {
   /** Fires when the step's `timeoutMs` has passed, or when `ctx.signal` fires. With `onCancel`, only a forced cancellation fires it. */
   readonly signal: AbortSignal;
   /** The number of this attempt, starting at 1. For a step without attempts of its own, it is `ctx.attempt`. */
   readonly attempt: number;
-}
-
-/** @deprecated Use {@link StepAttempt}. */
-export interface StepContext {
   /**
    * Saves the step inside the handler's PostgreSQL transaction, so that both are committed or neither is. Call it just before the commit, and
    * return after the commit. `result` becomes the value of the step. It is available only to inline handlers.

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
 import { singleJobHandler, type AnyBatchHandler, type BatchHandler } from './batch-handler.js';
 import { checkHandlerOptions } from './handler-options.js';
-import type { WorkflowContext, HandlerFunction } from './durable-context.js';
+import type { HandlerFunction } from './durable-context.js';
 import type { Handler, HandlerOptions, RunIn } from './handler.js';
 import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Log } from '../logging/log.js';
@@ -54,7 +54,7 @@ export class HandlerRegistry {
     type: T,
     handler:
       | Handler<PayloadOf<T, P>, OrObservable<ResultOf<T, R>>>
-      | HandlerFunction<PayloadOf<T, P>, OrObservable<ResultOf<T, R>>, WorkflowContext>
+      | HandlerFunction<PayloadOf<T, P>, OrObservable<ResultOf<T, R>>>
       | AnyBatchHandler<PayloadOf<T, P>, ResultOf<T, R>>
       | URL,
     options: HandlerOptions = {},

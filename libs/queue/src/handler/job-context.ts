@@ -1,4 +1,4 @@
-import type { AnyTransaction, Transaction } from '@orchd/storage/core';
+import type { Transaction } from '@orchd/storage/core';
 import { abortedMessage } from '../saved/stored-messages.js';
 import { recognizeAcrossCopies } from './across-copies.js';
 
@@ -41,19 +41,6 @@ export interface Completion<T = Transaction> {
   readonly transaction: T;
   /** The job's result. The handler's return value is ignored. */
   readonly result?: unknown;
-}
-
-/** @deprecated Use `WorkflowContext`. */
-export interface TransactionalContext extends JobContext {
-  /**
-   * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and
-   * return after the commit. If the transaction is not committed, the attempt fails. It is available only to inline handlers, on a storage
-   * that supports transactions, such as PostgreSQL.
-   *
-   * Rejects with `lease_lost` if the job was cancelled or taken from this worker, or if the handler has read `ctx.signal` and that has
-   * fired. Roll back in that case.
-   */
-  complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
 }
 
 /** Why `ctx.signal` fired. */

@@ -4,7 +4,7 @@ import { silentLog } from '../logging/log.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { until } from '../worker-pool/pool.fixture.js';
 import { defineJob } from './define-job.js';
-import type { DurableContext, StepAttempt, WorkflowContext } from './durable-context.js';
+import type { StepAttempt, WorkflowContext } from './durable-context.js';
 
 describe('a returned Observable', () => {
   const count = defineJob<number, number>('count');
@@ -95,7 +95,7 @@ describe('a returned Observable', () => {
     const inferred = { step: async (_name, step) => step({} as StepAttempt) } satisfies Partial<WorkflowContext>;
     const explicit = {
       step: async <T>(_name: string, step: (attempt: never) => T | PromiseLike<T>) => step({} as never),
-    } satisfies Partial<DurableContext>;
+    } satisfies Partial<WorkflowContext>;
     expect([await inferred.step('a', () => 1), await explicit.step('b', () => 2)]).toEqual([1, 2]);
   });
 

@@ -5,7 +5,8 @@ import { validate, type Schema } from '../job/schema.js';
 import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 import type { Handler, HandlerOptions } from './handler.js';
-import type { Completion, JobContext, TransactionalContext } from './job-context.js';
+import type { WorkflowContext } from './durable-context.js';
+import type { Completion, JobContext } from './job-context.js';
 import { lastValue } from './observable.js';
 
 /** The method of a context that logs a warning once per topic. It is a symbol so that handlers do not see it. A test's own context lacks it. */
@@ -31,7 +32,10 @@ export function withSchemas(handler: Handler, options: HandlerOptions, type?: st
   const { payload, result } = options;
   if (!payload && !result) return handler;
   return {
-    async handle(job, ctx: JobContext & Partial<TransactionalContext> & { [WARN_ONCE]?(topic: string, message: string): void }) {
+    async handle(
+      job,
+      ctx: JobContext & Partial<Pick<WorkflowContext, 'complete'>> & { [WARN_ONCE]?(topic: string, message: string): void },
+    ) {
       // A schema may change its input in place, so the second run needs a copy.
       const copy = payload && !compared.has(options) ? copyOf(job.payload) : undefined;
       const valid = payload ? { ...job, payload: (await validate(payload, job.payload, 'payload', invalidPayload)).value } : job;

@@ -3,11 +3,11 @@ import {
   QueueService,
   HandlerRegistry,
   type Handler,
-  type HandlerContext,
   type HandlerOptionsFactory,
   type JobOf,
   type JobRequest,
-  type TransactionalContext,
+  type JobContext,
+  type WorkflowContext,
 } from '@orchd/queue';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 
@@ -53,14 +53,14 @@ describe('An application that declares its job types', () => {
       }
     }
     @JobHandler('typed.mail')
-    class Transactional {
-      handle(_: JobOf<'typed.mail'>, ctx: TransactionalContext) {
+    class PartOfContext {
+      handle(_: JobOf<'typed.mail'>, ctx: JobContext) {
         return { messageId: String(ctx.epoch) };
       }
     }
     @JobHandler('typed.mail')
     class WholeContext implements Handler<{ to: string }> {
-      async handle({ payload }: JobOf<'typed.mail'>, ctx: HandlerContext) {
+      async handle({ payload }: JobOf<'typed.mail'>, ctx: WorkflowContext) {
         await ctx.complete({ transaction: { query: () => Promise.resolve({ rows: [] }) } });
         return { messageId: await ctx.step('send', () => payload.to) };
       }
@@ -88,7 +88,7 @@ describe('An application that declares its job types', () => {
     registry.register('typed.mail', ({ payload }) => ({ messageId: payload.to }));
     // @ts-expect-error: the result is no text
     registry.register('typed.cleanup', () => 'none');
-    expect([Good, Transactional, WholeContext, WrongPayload, WrongResult, Elsewhere]).toHaveLength(6);
+    expect([Good, PartOfContext, WholeContext, WrongPayload, WrongResult, Elsewhere]).toHaveLength(6);
   });
 
   it('can use other job types as if it had declared none', async () => {

@@ -1,7 +1,7 @@
 import { jest } from '@jest/globals';
 import { realClock } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
-import type { DurableContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
@@ -10,7 +10,7 @@ import { turns, until } from '../worker-pool/pool.fixture.js';
 import type { LiveEvent, WatchTarget } from './live-event.js';
 
 interface Run {
-  readonly ctx: DurableContext;
+  readonly ctx: WorkflowContext;
   readonly resolve: (result?: unknown) => void;
   readonly reject: (error: Error) => void;
 }

@@ -139,7 +139,7 @@ describe('Maintenance by a worker pool', () => {
     fixture.pool.start();
     fixture.clock.advance(3000);
     await until(() => asked, 'the call to prune');
-    const stopping = fixture.pool.stop();
+    const stopping = fixture.pool.finish();
     await turns();
     fixture.clock.advance(1000);
     await stopping;

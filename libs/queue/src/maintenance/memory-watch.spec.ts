@@ -18,7 +18,7 @@ beforeEach(async () => {
   pool = new WorkerPool(storage, new HandlerRegistry(), { clock, log: { debug: () => undefined, warn, error: warn } });
   pool.start();
 });
-afterEach(() => pool.stop().then(() => storage.close()));
+afterEach(() => pool.finish().then(() => storage.close()));
 
 /** Each job takes a tenth of the limit, unless a length is given. */
 async function store(count: number, state: 'dead' | 'done' | 'ready', length = 99_000): Promise<void> {

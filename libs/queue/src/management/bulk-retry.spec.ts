@@ -46,13 +46,10 @@ async function retry(filter: BulkFilter = {}, options: BulkOptions = {}) {
   return { ids, ...skippedBy };
 }
 
-it.each([
-  ['bulk', () => retry()],
-  ['retryMany', () => queue.retryMany()],
-])('%s retries children before a parent that was never released', async (_, run) => {
+it('retries children before a parent that was never released', async () => {
   await queue.enqueue(tree('a', tree('b', tree('c'))));
   await kill('c', 'b', 'a');
-  expect((await run()).ids).toEqual(['c', 'b', 'a']);
+  expect((await retry()).ids).toEqual(['c', 'b', 'a']);
 });
 
 it('reads nothing per job to retry plain jobs and the children of one parent', async () => {
@@ -79,8 +76,6 @@ describe('a job that was started over', () => {
     expect(await queue.whyNotRetry('order')).toEqual({ reason: 'started_over', copy });
     expect((await queue.timeline('order'))!.entries.map(({ kind }) => kind)).not.toContain('received');
     for (const dryRun of [true, false]) expect(await retry({}, { dryRun })).toEqual({ ids: [], started_over: 2 });
-    expect(await queue.retryMany()).toEqual({ ids: [], nextCursor: null, skippedBy: { started_over: 2 } });
-    expect(warnings).toEqual([expect.stringContaining('retryMany skipped 2 of 2')]);
     await queue.delete('order');
     expect(await retry({ parent: 'order' })).toEqual({ ids: [], started_over: 1 });
   });
@@ -197,12 +192,6 @@ describe('parentMovedOn', () => {
     expect(await queue.bulk('retry', {}, { all: true })).not.toHaveProperty('parentMovedOn');
     expect(await queue.bulk('retry', { parent: 'order' }, { limit: 1 })).toMatchObject({ parentMovedOn: 1 });
     expect(await queue.bulk('retry', {}, { all: true, force: true })).toMatchObject({ parentMovedOn: 1 });
-  });
-
-  it('is reported and logged by retryMany', async () => {
-    await storage.ack(order);
-    expect(await queue.retryMany()).toMatchObject({ parentMovedOn: 2 });
-    expect(warnings).toEqual(logged('2 jobs'));
   });
 
   it('is reported and logged if the storage fails part-way', async () => {

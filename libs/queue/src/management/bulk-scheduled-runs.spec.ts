@@ -40,7 +40,7 @@ describe.each(['run', 'cancel', 'delete'] as const)('a bulk %s', (action) => {
 });
 
 it('keeps a due run until it has started', async () => {
-  await queue.promote(RUN);
+  await queue.runNow(RUN);
   expect(await queue.bulk('cancel', FILTER, { keepScheduled: true })).toMatchObject({ count: 2, skipped: 1 });
   await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 0 });
   expect(await queue.bulk('cancel', FILTER, { keepScheduled: true })).toMatchObject({ count: 1, skipped: 0 });

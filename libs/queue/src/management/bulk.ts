@@ -1,4 +1,4 @@
-import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage/core';
+import { InvalidArgumentError, requireCapability } from '@orchd/storage/core';
 import type { JobRecord, ListQuery } from '@orchd/storage/core';
 import {
   checkChoice,
@@ -64,42 +64,6 @@ export async function runBulk(
     if (error instanceof BulkActionError) logWarnings(log, action, error.report);
     throw error;
   }
-}
-
-/** Implements `QueueService.retryMany`, which processes one page and has no cutoff. */
-export async function retryPage(
-  host: BulkHost,
-  query: ListQuery,
-  log: Pick<Log, 'warn'>,
-): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] } & Pick<BulkReport, 'parentMovedOn'>> {
-  host.assertAccepting();
-  // Other unknown fields only cause a warning, but ignoring the filter of a search would retry unrelated jobs.
-  if ((query as { payload?: unknown } | null)?.payload !== undefined) {
-    throw new InvalidArgumentError('payload', 'cannot select jobs for a bulk action');
-  }
-  const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
-  const { rules, context } = await planOf(host, 'retry', {}, {});
-  const listed = new Set(jobs.map(({ id }) => id));
-  const page = new BulkPage({ rules, context, query: {}, tests: [({ id }) => listed.has(id)] }, Infinity);
-  await page.run(jobs);
-  const { ids, failure } = page;
-  const skippedBy: Partial<Record<Skip, number>> = {};
-  for (const reason of page.skipped) skippedBy[reason] = (skippedBy[reason] ?? 0) + 1;
-  // Programs that were written for version 0.5.0 do not read `skippedBy`.
-  const undone = (skippedBy.started_over ?? 0) + (skippedBy.parent_acted ?? 0);
-  if (undone > 0) {
-    log.warn(
-      `retryMany skipped ${undone} of ${jobs.length} dead jobs, because they were started over or their parent has moved on. ` +
-        'queue.whyNotRetry(id) returns the reason for a job',
-    );
-  }
-  const warnings: BulkWarnings = {};
-  page.addWarningsTo(warnings);
-  logWarnings(log, 'retry', warnings);
-  if (failure === undefined) return { ids, nextCursor, ...warnings, ...(page.skipped.length > 0 && { skippedBy }) };
-  if (ids.length === 0 && !failure.isUncertain) throw failure.error;
-  const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
-  throw new OrchdError('outcome_unknown', message, { cause: failure.error });
 }
 
 function checkAction(action: BulkAction, options: BulkOptions): void {
@@ -187,7 +151,7 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
 }
 
 /** A bulk action with its checked filter. */
-export interface BulkPlan extends SplitFilter {
+interface BulkPlan extends SplitFilter {
   readonly rules: ActionRules;
   readonly context: Omit<PageContext, 'selects' | 'ancestry'>;
 }

@@ -97,7 +97,5 @@ describe('a search by payload', () => {
     const filter = { type: 't', payload: 'ada' };
     await expect(queue.bulk('retry', filter)).rejects.toMatchObject(INVALID);
     await expect(queue.purge(filter)).rejects.toMatchObject(INVALID);
-    await expect(queue.retryMany(filter)).rejects.toMatchObject(INVALID);
-    await expect(queue.retryMany(null as never)).resolves.toMatchObject({ ids: [] });
   });
 });

@@ -1,6 +1,6 @@
 import { Injectable, type Provider } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
-import type { DurableContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import type { JobContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Job } from '../job/job.js';
@@ -16,7 +16,7 @@ let queue: QueueService;
 async function start(options: OrchdTestingOptions, providers: Provider[] = []): Promise<TestingModule> {
   app = await Test.createTestingModule({ imports: [OrchdTestingModule.forRoot(options)], providers }).compile();
   app.get(HandlerRegistry).register('job', (job) => job.payload);
-  app.get(HandlerRegistry).register('fan', (_job, ctx: DurableContext) => ctx.children('all', [{ type: 'job' }]).then(() => null));
+  app.get(HandlerRegistry).register('fan', (_job, ctx: WorkflowContext) => ctx.children('all', [{ type: 'job' }]).then(() => null));
   queue = app.get(QueueService);
   return app.init();
 }

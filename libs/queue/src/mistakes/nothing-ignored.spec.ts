@@ -62,7 +62,6 @@ describe('a class with two @JobHandler decorators', () => {
 
 it.each<[string, (queue: Queue) => unknown]>([
   ["'statuses'", (q) => q.list({ statuses: ['dead'] } as never)],
-  ["'text'", (q) => q.retryMany({ text: 'timeout' } as never)],
   ["'recursive'", (q) => q.cancel('a', { recursive: true } as never)],
   ["'fromStep'", (q) => q.cancel('a').then(() => q.retry('a', { fromStep: 'charge' } as never))],
   ["'step'", (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
@@ -84,10 +83,10 @@ it('rejects a transaction in every change that cannot join it', async () => {
   await producer.enqueue({ type: 'mail', id: 'a' });
   const before = await producer.get('a');
   const calls: [target: object, methods: string, ...args: unknown[]][] = [
-    [producer, 'cancel delete update retry runNow startOver redrive promote forget pause resume', 'a'],
+    [producer, 'cancel delete update retry runNow startOver pause resume', 'a'],
     [producer, 'update startOver', 'a', { payload: 1 }],
     [producer, 'pauseGroup resumeGroup', 'default', 'acme'],
-    [producer, 'purge retryMany redriveMany enqueueAndWait', { type: 'mail' }],
+    [producer, 'purge enqueueAndWait', { type: 'mail' }],
     [producer, 'bulk', 'cancel', { type: 'mail' }],
     [producer.schedules, 'put pause resume delete run', 'nightly'],
     [producer.fleet, 'stopClaiming resumeClaiming dismiss overrideQueue resetQueue', 'default'],

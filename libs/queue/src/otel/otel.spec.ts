@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
-import type { DurableContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { until } from '../worker-pool/pool.fixture.js';
@@ -125,7 +125,7 @@ describe('tracing', () => {
       part: (job) => {
         if (job.releases === 0) throw new SnoozeJob(0);
       },
-      whole: (_job, ctx: DurableContext) => ctx.children('parts', Array(3).fill({ type: 'part' })).then(() => null),
+      whole: (_job, ctx: WorkflowContext) => ctx.children('parts', Array(3).fill({ type: 'part' })).then(() => null),
     });
     await queue.waitFor((await queue.enqueue({ type: 'whole' })).id);
     const attempts = await spans('process default', 7);

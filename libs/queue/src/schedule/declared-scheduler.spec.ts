@@ -26,7 +26,7 @@ describe('Declared schedules', () => {
 
   afterEach(async () => {
     for (const pool of others) pool.hurry();
-    await Promise.all(others.splice(0).map((pool) => pool.stop()));
+    await Promise.all(others.splice(0).map((pool) => pool.finish()));
     await fixture.close();
   });
 
@@ -97,7 +97,7 @@ describe('Declared schedules', () => {
 
   it('make up for an outage with one job', async () => {
     await start(another(NIGHTLY));
-    await Promise.all(others.splice(0).map((pool) => pool.stop()));
+    await Promise.all(others.splice(0).map((pool) => pool.finish()));
     fixture.clock.advance(5 * DAY);
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
@@ -139,7 +139,7 @@ describe('Declared schedules', () => {
     await fixture.queue.pause('default');
     for (let restart = 0; restart < 4; restart++) {
       await seconds(5);
-      await others.splice(0)[0]!.stop();
+      await others.splice(0)[0]!.finish();
       await start(another(often, {}, { workers: 1 }));
     }
     expect((await ids()).length).toBeLessThanOrEqual(3);
@@ -359,7 +359,7 @@ describe('Declared schedules', () => {
 
   it('warn once about a disagreement and about a leftover job, and keep all jobs', async () => {
     await start(another({ renamed: NIGHTLY.nightly }));
-    await others.pop()!.stop();
+    await others.pop()!.finish();
     await start(another({ nightly: { cron: '0 4 * * *' } }, {}, { log: silentLog }));
     const warn = jest.fn();
     await start(another(NIGHTLY, {}, { log: { ...silentLog, warn } }));
@@ -376,7 +376,7 @@ describe('Declared schedules', () => {
     Object.defineProperty(fixture.storage, 'capabilities', { value: { ...fixture.storage.capabilities, records } });
     await start(another(NIGHTLY, {}, { log: silentLog }));
     await start(another({ nightly: { cron: '0 4 * * *' } }, {}, { log: silentLog }));
-    await others.pop()!.stop();
+    await others.pop()!.finish();
     await minutes(2);
     expect(await ids()).toEqual(records ? [FIRST] : [FIRST, 'report:nightly:2030-01-01T04:00:00.000Z']);
   });

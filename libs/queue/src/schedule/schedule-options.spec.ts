@@ -46,7 +46,7 @@ async function start(options: HandlerOptions = {}) {
   registry.register('report', () => null, options);
   const pool = new WorkerPool(storage, registry, { clock, keepFinishedMs: 0 });
   const { schedules } = new QueueService(storage, registry, {}, pool);
-  stops.push(() => pool.stop());
+  stops.push(() => pool.finish());
   pool.start();
   await turns();
   return schedules;

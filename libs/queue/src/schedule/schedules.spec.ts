@@ -35,7 +35,7 @@ describe('Stored schedules', () => {
     await storage.close();
   });
 
-  const stopAll = () => Promise.all(pools.splice(0).map((pool) => pool.stop()));
+  const stopAll = () => Promise.all(pools.splice(0).map((pool) => pool.finish()));
   const ids = async () => (await storage.list()).jobs.map(({ id }) => id);
 
   /** Starts another process on the same storage. */

@@ -3,9 +3,8 @@ import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage/core
 import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
 import type { AnyBatchHandler, BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
-import type { CancelHandler, DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
+import type { CancelHandler, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
 import type { BatchOptions, Handler, HandlerOptions } from '../handler/handler.js';
-import type { TransactionalContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
 import type { OrObservable } from '../handler/observable.js';
@@ -27,7 +26,7 @@ const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a 
  * A handler for `createQueue`: a function, or the `file:` URL of a module that runs in a thread. To set options, pass an object with the
  * function as `handle` or the URL as `module`. A batch handler is an object with `batch` and `handleBatch`.
  */
-export type HandlerDefinition<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> =
+export type HandlerDefinition<P = unknown, R = unknown, Context = WorkflowContext> =
   | HandlerFunction<P, OrObservable<R>, Context>
   | URL
   | (Omit<HandlerOptions, 'onCancel'> & {
@@ -41,7 +40,7 @@ export type HandlerDefinition<P = unknown, R = unknown, Context = DurableContext
  * Handlers by job type. The payload is checked for the types that `JobTypes` declares, and is `any` for the others. If `JobTypes` is strict,
  * other types do not compile.
  */
-export type HandlerDefinitions<Context = DurableContext & TransactionalContext> = {
+export type HandlerDefinitions<Context = WorkflowContext> = {
   readonly [T in DeclaredType]?: HandlerDefinition<PayloadOf<T>, ResultOf<T>, Context>;
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each handler chooses its own payload type
 } & (JobTypes extends { strict: true } ? unknown : Readonly<Record<string, HandlerDefinition<any, unknown, Context>>>);
@@ -88,7 +87,7 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
    * An array of `definition.handler(fn)`, or an object with a handler for each job type. Without this option, the process has no workers
    * and only enqueues and manages jobs.
    */
-  readonly handlers?: HandlerDefinitions<WorkflowContext> | readonly DefinedHandler[];
+  readonly handlers?: HandlerDefinitions | readonly DefinedHandler[];
   /**
    * How many jobs of the queue `default` run at a time. Defaults to 16. With 0 the process has no workers, and `handlers` only supplies the
    * defaults for the jobs that it enqueues.

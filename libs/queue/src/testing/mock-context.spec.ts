@@ -1,6 +1,6 @@
 import { describe, expect, it, jest } from '@jest/globals';
 import { of } from 'rxjs';
-import type { CancelContext, DefinitionContext, WorkflowContext } from '../handler/durable-context.js';
+import type { CancelContext, DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
 import { createMockContext } from './mock-context.js';
 
 describe('createMockContext', () => {
@@ -29,8 +29,8 @@ describe('createMockContext', () => {
     expect([await ctx.stepValue('charge'), await ctx.stepValue('mail')]).toEqual([7, true]);
   });
 
-  it('converts values as a real context does, also under a deprecated type', async () => {
-    const ctx: DefinitionContext = createMockContext();
+  it('converts values as a real context does', async () => {
+    const ctx: DefinedWorkflowContext = createMockContext();
     const date = new Date(0);
     await ctx.save({ date });
 

@@ -2,7 +2,7 @@ import { jest } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { StorageAdapter } from '@orchd/storage';
 import { HandlerRegistry } from '../handler/handler.registry.js';
-import type { TransactionalContext } from '../handler/job-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { QueueService } from '../queue.service.js';
 import { OrchdTestingModule, type OrchdTestingOptions } from './orchd-testing.module.js';
 import { OrchdTesting } from './orchd-testing.js';
@@ -27,7 +27,7 @@ describe('OrchdTesting', () => {
   it('accepts a transaction in enqueue and ctx.complete without querying it', async () => {
     const { app, orchd, queue, registry } = await start();
     const transaction = { query: () => Promise.reject(new Error('queried')) };
-    registry.register('ship', (_, ctx: TransactionalContext) => ctx.complete({ transaction, result: 'shipped' }));
+    registry.register('ship', (_, ctx: WorkflowContext) => ctx.complete({ transaction, result: 'shipped' }));
     const { id } = await queue.enqueue({ type: 'ship', maxAttempts: 1 }, { transaction });
     expect(await orchd.waitFor(id)).toMatchObject({ state: 'done', result: 'shipped', attempts: 0 });
     await app.close();

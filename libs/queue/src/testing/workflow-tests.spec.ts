@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { defineJob } from '../handler/define-job.js';
-import type { ChildOutcome, ChildOutcomes, DefinitionContext, HandlerContext } from '../handler/durable-context.js';
+import type { ChildOutcome, ChildOutcomes, DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
 import { silentLog } from '../logging/log.js';
 import type { QueueService } from '../queue.service.js';
 import { createTestQueue, type TestQueue, type TestQueueOptions } from './create-test-queue.js';
@@ -56,7 +56,7 @@ describe('the option type', () => {
 describe('the outcome of a child', () => {
   it('has a result that is not null once its state is done', async () => {
     const sum = defineJob('sum').handler(async (_, ctx) => {
-      const released: [DefinitionContext, HandlerContext] = [ctx, ctx];
+      const contexts: [DefinedWorkflowContext, WorkflowContext] = [ctx, ctx];
       const outcomes = await ctx.children('count', [count.request({ text: 'a b' }), count.request({ text: 'c' })]);
       const plain: ChildOutcomes<{ words: number }> = outcomes;
       const seen: ChildOutcome[] = [];
@@ -68,7 +68,7 @@ describe('the outcome of a child', () => {
         seen.push(outcome);
       }
       for await (const { state, result } of ctx.outcomes<number>()) if (state === 'done') words += result;
-      return [words, seen.length, (await plain.results()).length, released.length];
+      return [words, seen.length, (await plain.results()).length, contexts.length];
     });
     await start([counting, sum]);
     expect((await queue.runToCompletion((await queue.enqueue({ type: 'sum' })).id)).result).toEqual([6, 2, 2, 2]);

@@ -120,7 +120,7 @@ describe('the timeline of a job', () => {
 
     it('is shown as interrupted by a shutdown, before the wait for the next worker', async () => {
       await runUntil('shutdown');
-      await f.pool.stop();
+      await f.pool.finish();
       expect((await entries()).slice(3)).toMatchObject([{ name: 'b', status: 'cancelled', interrupted: true }, { kind: 'queued' }]);
     });
   });

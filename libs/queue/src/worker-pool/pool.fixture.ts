@@ -182,7 +182,7 @@ export class PoolFixture {
 
   async close(): Promise<void> {
     this.pool.hurry();
-    const stopped = this.pool.stop();
+    const stopped = this.pool.finish();
     await turns(5);
     // Advance the clock in case the storage does not respond.
     this.clock.advance(2000);

@@ -20,7 +20,7 @@ describe('Shutting down a worker pool', () => {
 
   function stop(): Promise<void> {
     stopped = false;
-    return fixture.pool.stop().then(() => {
+    return fixture.pool.finish().then(() => {
       stopped = true;
     });
   }
@@ -144,7 +144,7 @@ describe('Shutting down a worker pool', () => {
     await fixture.inState(id!, 'done');
     await expect(fixture.queue.enqueue({ type: 'job' })).rejects.toMatchObject({ code: 'draining' });
     await expect(fixture.queue.enqueueMany([{ type: 'job' }])).rejects.toMatchObject({ code: 'draining' });
-    await expect(fixture.queue.redrive(id!)).rejects.toMatchObject({ code: 'draining' });
+    await expect(fixture.queue.retry(id!)).rejects.toMatchObject({ code: 'draining' });
     expect(await fixture.queue.get(id!)).toMatchObject({ state: 'done' });
     expect((await fixture.queue.list()).jobs).toHaveLength(3);
     expect(await fixture.queue.cancel(waiting)).toMatchObject({ state: 'cancelled' });
@@ -236,7 +236,7 @@ describe('Shutting down a worker pool', () => {
 
   it('can be done twice, and before the pool has started', async () => {
     fixture = await PoolFixture.create();
-    await Promise.all([fixture.pool.stop(), fixture.pool.stop()]);
+    await Promise.all([fixture.pool.finish(), fixture.pool.finish()]);
     fixture.pool.start();
     fixture.handle('job');
     await fixture.enqueueRaw({});

@@ -43,7 +43,7 @@ async function resume(signal: string): Promise<ChildOutcome | undefined> {
 
 it.each([{ shipped: true }, false, ''])('gives %j to a parent that reads it only after the child was deleted', async (cleanUpResult) => {
   await cancelChild(cleanUpResult);
-  await w.f.queue.forget('parcel');
+  await w.f.queue.delete('parcel');
   for (const signal of ['read', 'replay']) expect(await resume(signal)).toEqual({ ...CANCELLED, cleanUpResult });
   expect(JSON.stringify(await w.f.queue.timeline(w.id))).not.toContain('orchd:');
 });
@@ -55,13 +55,13 @@ it.each([
   await cancelChild(value, 500);
   expect(await w.f.storage.signals(w.id, { name: 'orchd:cleanup-result' })).toEqual([]);
   expect(await resume('read')).toEqual(outcome);
-  await w.f.queue.forget('parcel');
+  await w.f.queue.delete('parcel');
   expect(await resume('replay')).toEqual(outcome);
 });
 
 it('reports a result that was deleted before it could be copied', async () => {
   await cancelChild('shipped', 500);
-  await w.f.queue.forget('parcel');
+  await w.f.queue.delete('parcel');
   for (const signal of ['read', 'replay']) expect(await resume(signal)).toEqual({ ...CANCELLED, omitted: true });
 });
 

@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 import { OrchdError, type JobRecord } from '@orchd/storage';
-import { JobSuspended, type DurableContext } from '../../handler/durable-context.js';
+import { JobSuspended, type WorkflowContext } from '../../handler/durable-context.js';
 import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import type { JobRequest } from '../../job/job-request.js';
 import { PoolFixture, turns, until } from '../pool.fixture.js';
@@ -29,7 +29,7 @@ describe('a durable handler', () => {
   });
   afterEach(() => f.close());
 
-  function run(handler: (ctx: DurableContext) => unknown, request: Partial<JobRequest> = {}): Promise<string> {
+  function run(handler: (ctx: WorkflowContext) => unknown, request: Partial<JobRequest> = {}): Promise<string> {
     f.registry.register('main', (_, ctx) => handler(ctx));
     return f.enqueue('main', { backoff: { baseMs: 0 }, ...request });
   }
@@ -59,7 +59,7 @@ describe('a durable handler', () => {
 
     it('passes its meta on to children and their descendants, whose own entries win', async () => {
       const requests = [{ type: 'meta', meta: { b: 'child' }, children: [{ type: 'meta' }] }];
-      const handler = async ({ children }: DurableContext) => [
+      const handler = async ({ children }: WorkflowContext) => [
         ...(await children('with', requests, { inheritMeta: true }).results()),
         ...(await children('without', requests).results()),
       ];
@@ -119,7 +119,7 @@ describe('a durable handler', () => {
       expect([await resultOf(id), starts]).toEqual([20, [undefined, 10]]);
     });
 
-    it.each<[string, (ctx: DurableContext) => unknown, number]>([
+    it.each<[string, (ctx: WorkflowContext) => unknown, number]>([
       ["name: 'a' is used twice", (ctx) => ctx.step('a', () => 1).then(() => ctx.sleep('a', 1)), 2],
       ['name: must be a string', (ctx) => ctx.step('', () => 1), 2],
       ["name: 's1000' exceeds", (ctx) => Promise.all(Array.from({ length: 1001 }, (_, i) => ctx.step(`s${i}`, () => i))), 2],

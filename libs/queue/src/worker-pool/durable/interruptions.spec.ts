@@ -11,7 +11,7 @@ beforeEach(async () => {
 afterEach(() => w.f.close());
 
 const INTERRUPTIONS: Record<string, () => unknown> = {
-  'the end of the shutdown grace': () => w.f.pool.stop(),
+  'the end of the shutdown grace': () => w.f.pool.finish(),
   'a job timeout': () => w.f.clock.advance(HOUR),
   'a lease that cannot be renewed': () => {
     w.f.storage.share();

@@ -182,7 +182,7 @@ describe('a step with its own attempts', () => {
   it('uses no attempt if it fails during a shutdown', async () => {
     await w.start(async (ctx) => {
       const ship = async (): Promise<never> => {
-        void w.f.pool.stop();
+        void w.f.pool.finish();
         await turns();
         throw new Error('the connection is closed');
       };

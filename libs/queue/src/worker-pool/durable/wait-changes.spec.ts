@@ -1,5 +1,5 @@
 import { LIMITS, OrchdError } from '@orchd/storage';
-import type { HandlerContext } from '../../handler/durable-context.js';
+import type { WorkflowContext } from '../../handler/durable-context.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { PoolFixture, until } from '../pool.fixture.js';
 
@@ -22,7 +22,7 @@ const waitsAgain = (starts: number) =>
     return job.state === 'delayed' && job.starts === starts;
   }, `the wait after start ${starts}`);
 
-async function run(handler: (ctx: HandlerContext) => unknown): Promise<void> {
+async function run(handler: (ctx: WorkflowContext) => unknown): Promise<void> {
   f.registry.register('main', (_, ctx) => {
     if (snoozes-- > 0) throw new SnoozeJob(1000);
     return handler(ctx);
@@ -32,7 +32,7 @@ async function run(handler: (ctx: HandlerContext) => unknown): Promise<void> {
   await waitsAgain(1);
 }
 
-const WAITS: Record<string, (ctx: HandlerContext, name: string) => Promise<unknown>> = {
+const WAITS: Record<string, (ctx: WorkflowContext, name: string) => Promise<unknown>> = {
   sleep: (ctx, name) => ctx.sleep(name, HOUR),
   signal: (ctx, name) => ctx.waitForSignal(name, { timeoutMs: HOUR }),
   children: (ctx, name) => ctx.children(name, [{ type: 'child', delayMs: 9 * HOUR }], { timeoutMs: HOUR }),
@@ -127,7 +127,7 @@ it('rejects the reserved signal from an application', async () => {
 
 describe('a parent that was enqueued with a child, and is retried right after that child', () => {
   beforeEach(async () => {
-    f.registry.register('main', (_, ctx: HandlerContext) => ctx.outcomes().results());
+    f.registry.register('main', (_, ctx: WorkflowContext) => ctx.outcomes().results());
     f.pool.start();
     await f.enqueue('main', { id: ID, children: [{ id: 'child', type: 'child', maxAttempts: 1 }] });
     (await f.entry(1)).reject(new Error('broken'));

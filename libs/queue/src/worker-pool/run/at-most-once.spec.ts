@@ -1,5 +1,5 @@
 import type { StorageEvent } from '@orchd/storage';
-import type { DurableContext } from '../../handler/durable-context.js';
+import type { WorkflowContext } from '../../handler/durable-context.js';
 import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { PoolFixture, turns, until } from '../pool.fixture.js';
 
@@ -97,7 +97,7 @@ describe('atMostOnce', () => {
     (await f.entry(2)).reject(new RateLimited(5));
     await until(async () => (await f.record(id)).releases === 3, 'the release');
     f.clock.advance(5);
-    await expect(((await f.entry(3)).ctx as DurableContext).sleep('nap', 5)).rejects.toThrow('waiting');
+    await expect(((await f.entry(3)).ctx as WorkflowContext).sleep('nap', 5)).rejects.toThrow('waiting');
     await f.inState(id, 'delayed');
     f.clock.advance(5);
     (await f.entry(4)).resolve();

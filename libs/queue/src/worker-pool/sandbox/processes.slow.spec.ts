@@ -97,7 +97,7 @@ describe('A handler in a process', () => {
     await fixture.queue.cancel(id);
     await gone(cancelled);
     expect(isAlive(other)).toBe(true);
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     await gone(other);
   });
 
@@ -132,7 +132,7 @@ describe('A handler in a process', () => {
        export const handle = () => spawn('sleep', ['600'], { detached: true, stdio: 'ignore' }).pid`,
     );
     const pid = Number((await fixture.done(await fixture.enqueue('launcher'))).result);
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(isAlive(pid)).toBe(true);
     process.kill(pid, 'SIGKILL');
   });
@@ -188,7 +188,7 @@ describe('A handler in a process', () => {
     fixture.handler('idle', `export const handle = () => process.pid`);
     const { result } = await fixture.done(await fixture.enqueue('idle'));
     expect(isAlive(Number(result))).toBe(true);
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(isAlive(Number(result))).toBe(false);
   });
 });

@@ -111,7 +111,7 @@ export class SandboxFixture {
 
   async close(): Promise<void> {
     this.pool.hurry();
-    await this.pool.stop();
+    await this.pool.finish();
     await this.storage.close();
     rmSync(this.folder, { recursive: true });
   }

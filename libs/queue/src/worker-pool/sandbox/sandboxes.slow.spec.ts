@@ -293,7 +293,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
        })`,
     );
     const id = await fixture.begun('polite');
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });
   });
 
@@ -375,7 +375,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
   it('leaves nothing behind when the pool stops while it runs', async () => {
     fixture.handler('busy', `export const handle = (job, ctx) => { ctx.log('begun'); for (;;) ctx.heartbeat(); }`);
     const id = await fixture.begun('busy');
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', releases: 1, attempts: 0 });
     expect(fixture.pool.snapshot().workers).toMatchObject({ zombies: 0 });
   });

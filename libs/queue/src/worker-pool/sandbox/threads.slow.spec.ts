@@ -143,7 +143,7 @@ describe('Handler threads', () => {
     fixture.handler('stuck', source, { heartbeatTimeoutMs: 600_000 });
     const id = await fixture.begun('stuck');
     expect(fixture.pool.hasStuckThreads).toBe(false);
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(fixture.pool.hasStuckThreads).toBe(true);
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', attempts: 0 });
     closeSync(openSync(fifo, 'w')); // This unblocks the thread.
@@ -209,7 +209,7 @@ describe('Handler threads', () => {
       `export const handle = (job, ctx) => { ctx.log('begun'); for (;;) { ctx.heartbeat(); ctx.shutdown.throwIfAborted() } }`,
     );
     const id = await fixture.begun('loop');
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });
   });
 
@@ -258,7 +258,7 @@ describe('Handler threads', () => {
     );
     const job = await fixture.done(await fixture.enqueue('nest', { payload: 'ada' }));
     expect(job.result).toBe('"hello ada"');
-    await fixture.pool.stop();
+    await fixture.pool.finish();
     expect(existsSync(file)).toBe(true);
   });
 });

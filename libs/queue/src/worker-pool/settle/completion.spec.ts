@@ -1,4 +1,4 @@
-import type { TransactionalContext } from '../../handler/job-context.js';
+import type { WorkflowContext } from '../../handler/durable-context.js';
 import { PoolFixture, turns, type Entry } from '../pool.fixture.js';
 
 /** A fake transaction, whose changes take effect when `commit` is called. */
@@ -30,7 +30,7 @@ describe('A job that its handler completes in a transaction', () => {
   async function completed(): Promise<Entry> {
     const entry = await fixture.entry(await fixture.enqueue('job').then(() => 1));
     entry.ctx.log('almost');
-    await (entry.ctx as TransactionalContext).complete({ transaction, result: { sum: 7 } });
+    await (entry.ctx as WorkflowContext).complete({ transaction, result: { sum: 7 } });
     return entry;
   }
 
@@ -62,7 +62,7 @@ describe('A job that its handler completes in a transaction', () => {
     expect((await fixture.record(job.id)).error).toMatchObject({ message: 'rolled back' });
     fixture.clock.advance(60_000);
     const again = await fixture.entry(2);
-    await (again.ctx as TransactionalContext).complete({ transaction });
+    await (again.ctx as WorkflowContext).complete({ transaction });
     await transaction.commit();
     again.reject(new Error('too late'));
     await turns();
@@ -77,7 +77,7 @@ describe('A job that its handler completes in a transaction', () => {
       });
     await fixture.enqueue('job', { timeoutMs: 500, maxAttempts: 1 });
     const { job, ctx, resolve } = await fixture.entry(1);
-    await (ctx as TransactionalContext).complete({ transaction });
+    await (ctx as WorkflowContext).complete({ transaction });
     fixture.clock.advance(500);
     await fixture.inState(job.id, 'dead');
     resolve();
@@ -101,7 +101,7 @@ describe('A job that its handler completes in a transaction', () => {
   it('is rejected without a transaction, and on a storage that does not support transactions', async () => {
     await fixture.enqueue('job');
     const { ctx, resolve } = await fixture.entry(1);
-    const complete = (given: unknown): Promise<void> => (ctx as TransactionalContext).complete({ transaction: given as FakeTransaction });
+    const complete = (given: unknown): Promise<void> => (ctx as WorkflowContext).complete({ transaction: given as FakeTransaction });
     await expect(complete(undefined)).rejects.toMatchObject({ code: 'invalid_argument', field: 'transaction' });
     resolve();
   });

@@ -67,7 +67,7 @@ describe('The pool reports', () => {
 
   it('nothing for a job that is released at shutdown, even if its handler returns later', async () => {
     const { resolve, job } = await entered();
-    const stopped = fixture.pool.stop();
+    const stopped = fixture.pool.finish();
     await turns();
     fixture.clock.advance(0); // This is the grace period.
     resolve();

@@ -71,7 +71,7 @@ async function outage(ms: number): Promise<void> {
 
 const finish = () => Promise.resolve(work.open()).then(() => turns(10));
 const shutDown = () =>
-  Promise.resolve(void f.pool.stop())
+  Promise.resolve(void f.pool.finish())
     .then(() => turns())
     .then(() => pass(1));
 const expire = async () => f.storage.requeue(await f.record(id), 'lease_expired');
@@ -310,7 +310,7 @@ describe('a value that is waiting for the storage', () => {
   it('does not hold up a shutdown', async () => {
     await finishInOutage(step);
     const stopped = jest.fn();
-    void f.pool.stop().then(stopped);
+    void f.pool.finish().then(stopped);
     await outage(2500);
     expect(stopped).toHaveBeenCalled();
   });
@@ -361,7 +361,7 @@ describe('the timeline', () => {
     pool.start();
     await turns(10);
     await pass(2000);
-    await Promise.all([pool.stop(), turns().then(() => pass(1))]);
+    await Promise.all([pool.finish(), turns().then(() => pass(1))]);
   }
 
   it.each([2, 12])('shows up to ten of %i interrupted runs, and none of them as a wait', async (runs) => {
