@@ -1,9 +1,10 @@
 // npm run docs:api regenerates docs/api: the API reference, and the API report in which a change to the public API shows up as a diff.
 // With `--check` it leaves docs/api unchanged, and fails if the directory is out of date.
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ensureInstalled } from '../ensure.mjs';
+import { withoutInternalMembers } from '../package/public-types.mjs';
 import { root, run } from '../run.mjs';
 
 const DOCS = join(root, 'docs/api');
@@ -13,6 +14,7 @@ const OUTPUT = join(WORK, 'output');
 const INTERNAL = [
   { name: 'orchd/storage/core', path: 'storage/src/core' },
   { name: 'orchd/storage/internal', path: 'storage/src/internal' },
+  { name: 'orchd/queue/internal', path: 'queue/src/internal' },
   { name: 'orchd/queue/standalone', path: 'queue/src/standalone/index' },
 ];
 
@@ -47,6 +49,9 @@ async function emitDeclarations(entryPoints) {
     files: entryPoints.map(({ path }) => join(libs, `${path}.ts`)),
   });
   await run('declarations', process.execPath, ['node_modules/typescript/bin/tsc', '--project', sources]);
+  for (const name of readdirSync(types, { recursive: true }).filter((name) => name.endsWith('.d.ts'))) {
+    writeFileSync(join(types, name), withoutInternalMembers(readFileSync(join(types, name), 'utf8')));
+  }
   return writeTsconfig('tsconfig.json', { compilerOptions: optionsFor(types, '.d.ts'), include: ['types'] });
 }
 

@@ -1,7 +1,7 @@
 // Writes the API reference with TypeDoc: one Markdown page for each entry point.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Application, Comment, CommentTag, Converter, ReflectionKind, TypeScript as ts } from 'typedoc';
+import { Application, Comment, Converter, ReflectionKind } from 'typedoc';
 import { load as markdownPlugin, MarkdownPageEvent } from 'typedoc-plugin-markdown';
 
 const INTRODUCTION = `# API reference
@@ -23,20 +23,9 @@ Most applications need only these names:
 | {@link "orchd/queue"!JobHandler} | Makes a Nest provider the handler of a job type. |
 
 There is one page for each entry point of the package. A name that several entry points export is described on only one of their pages, and
-an inherited member under the type that declares it. [Deprecated names](deprecated.md) are listed separately, and the
+an inherited member under the type that declares it. The
 [API report](report.api.md) has every signature. \`npm run docs:api\` generates all of these pages from the source.
 `;
-
-const DEPRECATED = `# Deprecated names
-
-These names still work, but new code should not use them.
-
-| names | note |
-| :-- | :-- |
-`;
-
-/** These types inherit from deprecated ones, which have no entries, so their own entries show every member. */
-const SHOWN_WHOLE = ['WorkflowContext', 'StepAttempt'];
 
 const OPTIONS = {
   name: 'orchd',
@@ -93,11 +82,8 @@ export async function writeReference({ entryPoints, tsconfig, types, output }) {
     });
 
   const app = await Application.bootstrapWithPlugins({ ...OPTIONS, entryPoints: modules, tsconfig, readme, out: output });
-  let deprecated = '';
-  app.converter.on(Converter.EVENT_RESOLVE_END, ({ project, programs }) => {
+  app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
     removeRepeatedMembers(project);
-    for (const [index, module] of project.children.entries()) tagDeprecatedExports(module, programs[0], modules[index]);
-    deprecated = removeDeprecated(project);
     for (const module of project.children) summarize(module);
   });
   app.renderer.on(MarkdownPageEvent.END, (page) => {
@@ -106,7 +92,6 @@ export async function writeReference({ entryPoints, tsconfig, types, output }) {
   const project = await app.convert();
   if (project) await app.generateOutputs(project);
   if (!project || app.logger.hasErrors()) throw new Error('TypeDoc could not write the API reference.');
-  writeFileSync(join(output, 'deprecated.md'), DEPRECATED + deprecated);
 }
 
 /** Removes inherited members, because every adapter would repeat the storage contract. Interfaces keep those of an unexported base. */
@@ -114,45 +99,9 @@ function removeRepeatedMembers(project) {
   const members = project.getReflectionsByKind(ReflectionKind.Method | ReflectionKind.Property | ReflectionKind.Accessor);
   const repeated = members.filter((member) => {
     const base = member.inheritedFrom ?? member.overwrites;
-    if (SHOWN_WHOLE.includes(member.parent.name)) return false;
     return base !== undefined && !member.flags.isStatic && (base.reflection !== undefined || member.parent.kindOf(ReflectionKind.Class));
   });
   for (const member of repeated) project.removeReflection(member);
-}
-
-/** TypeDoc reads only the comment of a declaration, but an internal helper is deprecated where its entry point exports it. */
-function tagDeprecatedExports(module, program, file) {
-  const checker = program.getTypeChecker();
-  for (const symbol of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
-    const tag = symbol.declarations.filter(ts.isExportSpecifier).map(ts.getJSDocDeprecatedTag)[0];
-    if (tag === undefined) continue;
-    const note = new CommentTag('@deprecated', [{ kind: 'text', text: ts.getTextOfJSDocComment(tag.comment) }]);
-    for (const child of module.children) if (child.name === symbol.name) child.comment = new Comment([], [note]);
-  }
-}
-
-/** Removes the deprecated exports and members. Returns the rows of a table that lists them, with one row for each note of an owner. */
-function removeDeprecated(project) {
-  const rows = new Map();
-  const reflections = project.getReflectionsByKind(ReflectionKind.SomeExport | ReflectionKind.SomeMember);
-  const deprecated = reflections.filter((reflection) => deprecationOf(reflection) !== undefined);
-  for (const reflection of deprecated) {
-    const { parent, name } = reflection;
-    const note = deprecationOf(reflection);
-    const key = `${parent.name} ${note}`;
-    if (!rows.has(key)) rows.set(key, { owner: parent.name, note, names: [] });
-    rows.get(key).names.push(name);
-  }
-  for (const reflection of deprecated) project.removeReflection(reflection);
-  return [...rows.values()].map(({ owner, names, note }) => `| In \`${owner}\`: ${codeList(names)} | ${note} |\n`).join('');
-}
-
-function deprecationOf(reflection) {
-  const tag = reflection.comment?.getTag('@deprecated') ?? reflection.signatures?.[0].comment?.getTag('@deprecated');
-  return tag?.content
-    .map(({ kind, text }) => (kind === 'inline-tag' ? `\`${text}\`` : text))
-    .join('')
-    .replaceAll('\n', ' ');
 }
 
 /** Replaces the entries that are described elsewhere with a list of their names: re-exports, and the types that OpenAPI describes. */

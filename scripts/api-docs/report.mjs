@@ -24,7 +24,6 @@ export function writeReport({ entryPoints, tsconfig, types, output }) {
         reportFolder: output,
         reportTempFolder: output,
         includeForgottenExports: true,
-        tagsToReport: { '@deprecated': true },
       },
       messages: { compilerMessageReporting: { default: { logLevel: 'error' } } },
     },

@@ -6,6 +6,7 @@ import { dirname, join, relative, sep } from 'node:path';
 import ts from 'typescript';
 import { root } from '../run.mjs';
 import { patch } from './patch.mjs';
+import { withoutInternalMembers } from './public-types.mjs';
 
 export const MODULES = ['storage', 'queue', 'health', 'api'];
 const { exports: EXPORTS } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -46,16 +47,11 @@ async function convert(name) {
       const text = withPublishedImports(patch(readFileSync(join(from, file), 'utf8'), SOURCE_MAP, '', target), target);
       const output = file.endsWith('.js')
         ? requirementsCheck(target, name, needed) + (await commonJs(text, target)) + tracingHint(target)
-        : withInternalsDeprecated(text);
+        : withoutInternalMembers(text);
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, output);
     }),
   );
-}
-
-/** Editors ignore `@internal`, but strike out what is deprecated. Removing the declarations would break programs that use them. */
-function withInternalsDeprecated(text) {
-  return text.replaceAll(/(?<=\* )@internal\b/g, '@deprecated Internal to orchd. @internal');
 }
 
 /** The workspace's packages are published as one. Each import of one of them gets the name that the same file has there. */

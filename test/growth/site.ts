@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
-import { createQueue, HandlerRegistry, QueueService, RemoteWorkers, WorkerPool, type HandlerOptions, type Queue } from 'orchd';
+import { createQueue, HandlerRegistry, QueueService, WorkerPool, type HandlerOptions, type Queue } from 'orchd';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import type { JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { ManualClock } from '@orchd/storage/testing';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';

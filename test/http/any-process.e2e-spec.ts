@@ -1,5 +1,6 @@
 import { afterEach, beforeAll, expect, it, jest } from '@jest/globals';
-import { createQueue, defineJob, RemoteWorkers, type CreateQueueOptions, type Job } from 'orchd';
+import { createQueue, defineJob, type CreateQueueOptions, type Job } from 'orchd';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';
 import { ROUTES } from '../../libs/api/src/api.fixture.js';
 import { eventually, ServiceFixture } from '../harness/index.js';

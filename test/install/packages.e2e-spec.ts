@@ -16,6 +16,7 @@ jest.setTimeout(300_000);
 
 const WORKSPACE = join(import.meta.dirname, '../..');
 const MODULES = ['storage', 'queue', 'health'];
+const TSC = ['node_modules/typescript/bin/tsc', '--ignoreConfig', '--noEmit', '--strict', '--module', 'nodenext', '--types', 'node'];
 
 const app = new InstalledApp();
 let files: string[];
@@ -73,11 +74,21 @@ describe('the package, installed from its tarball', () => {
     expect(links.filter(({ target }) => !existsSync(join(app.orchd, target)))).toEqual([]);
   });
 
-  it('marks every internal declaration as deprecated, so that editors strike it out', () => {
-    const declarations = files.filter((file) => file.endsWith('.d.ts'));
-    const lines = declarations.flatMap((file) => readFileSync(join(app.orchd, file), 'utf8').match(/^.*@internal\b/gm) ?? []);
-    expect(lines.length).toBeGreaterThan(50);
-    expect(lines.filter((line) => !line.includes('@deprecated Internal to orchd.'))).toEqual([]);
+  it('has types without internal members, which compile without skipLibCheck', async () => {
+    const entries = Object.keys(app.manifest.exports).filter((path) => !path.endsWith('.json'));
+    const program = `
+      ${entries.map((path, i) => `export * as entry${i} from 'orchd${path.slice(1)}';`).join('\n')}
+      import type { FleetActivity, QueueService, WorkerPool } from 'orchd';
+      export const kept: [keyof QueueService, keyof WorkerPool] = ['enqueue', 'finish'];
+      // @ts-expect-error
+      export const method: keyof QueueService = 'getWithPlaceholders';
+      // @ts-expect-error
+      export const getter: keyof WorkerPool = 'hasStarted';
+      // @ts-expect-error
+      export const field: keyof FleetActivity = 'workedMs';`;
+    writeFileSync(join(app.folder, 'entries.mts'), program);
+    const errors = await app.run([...TSC, 'entries.mts']).catch((error: { stdout: string }) => error.stdout);
+    expect(errors).toBe('');
   });
 
   it('declares the dependencies of its modules, with the same versions', () => {
@@ -195,8 +206,7 @@ describe('orchd/http', () => {
       expect(await app.run(['--eval', required])).toBe('200\n200\n200\n');
       const sources = ['http.mts', 'http.cts'];
       for (const file of sources) writeFileSync(join(app.folder, file), imported);
-      const tsc = ['node_modules/typescript/bin/tsc', '--ignoreConfig', '--noEmit', '--strict', '--module', 'nodenext', '--types', 'node'];
-      expect(await app.run([...tsc, ...sources]).catch((error: { stdout: string }) => error.stdout)).toBe('');
+      expect(await app.run([...TSC, ...sources]).catch((error: { stdout: string }) => error.stdout)).toBe('');
     }));
 
   it('is not loaded by the root of the package', async () => {

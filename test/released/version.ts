@@ -1,6 +1,6 @@
 // What the comparison needs from the last release and from today's code.
 import { readFileSync } from 'node:fs';
-import { RemoteWorkers } from 'orchd';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { createTestQueue } from 'orchd/testing';
 import { parse } from 'yaml';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';

@@ -1,6 +1,7 @@
 import { Module, type DynamicModule } from '@nestjs/common';
 import { APP_FILTER } from '@nestjs/core';
-import { HttpErrorFilter, OrchdApiModule } from '@orchd/api';
+import { OrchdApiModule } from '@orchd/api';
+import { HttpErrorFilter } from '@orchd/api/internal';
 import { HealthModule } from '@orchd/health';
 import { HandlerRegistry, QueueModule, WorkerPoolModule, type RemoteWorkerOptions } from '@orchd/queue';
 import { StorageModule, type StorageSettings } from '@orchd/storage';

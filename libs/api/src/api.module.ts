@@ -1,6 +1,7 @@
 import { ConfigurableModuleBuilder, Logger, Module, type DynamicModule, type ModuleMetadata, type Type } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
-import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool } from '@orchd/queue';
+import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { InvalidArgumentError, StorageAdapter } from '@orchd/storage/core';
 import { AccessController, AuditController } from './access/access.controller.js';
 import { AuditTrail } from './access/audit-trail.js';

@@ -32,21 +32,3 @@ export type * from './queues/queue.dto.js';
 export type * from './schedules/schedule.dto.js';
 export type * from './monitoring/stats.dto.js';
 export type * from './work/work.dto.js';
-
-// Applications do not need these helpers. They stay exported for existing code, and the reference leaves them out (ADR 0052).
-export {
-  /** @deprecated Internal to orchd. */ accessProblem,
-  /** @deprecated Internal to orchd. */ authenticate,
-  /** @deprecated Internal to orchd. */ foreignProblem,
-} from './access/access.guard.js';
-export { /** @deprecated Internal to orchd. */ assertTokens, /** @deprecated Internal to orchd. */ scopeProblem } from './access/caller.js';
-export { /** @deprecated Internal to orchd. */ assertRedactPaths } from './access/redaction.js';
-export {
-  /** @deprecated Internal to orchd. */ type toProcessDto,
-  /** @deprecated Internal to orchd. */ type toQueueOverride,
-  /** @deprecated Internal to orchd. */ type toQueueSettingsDto,
-} from './fleet/fleet.dto.js';
-export { /** @deprecated Internal to orchd. */ errorAnswer } from './http/error-answer.js';
-export { /** @deprecated Internal to orchd. */ HttpErrorFilter } from './http/http-error.filter.js';
-export { /** @deprecated Internal to orchd. */ HttpProblem } from './http/http-problem.js';
-export { /** @deprecated Internal to orchd. */ StorageStream } from './stream/storage-stream.js';

@@ -22,8 +22,6 @@ export type { BackoffFunction, BackoffOptions } from './backoff/retry-delay.js';
 export type { ActivityOptions, FleetActivity, TypeFigures } from './fleet/activity.js';
 export type { Fleet, OwnSettings, QueueSettings } from './fleet/fleet.js';
 export type { FleetProcess, ProcessState, ProcessStatus, RunningJob } from './fleet/process.js';
-export type { RecentRuns } from './fleet/recent-runs.js';
-export type { RecentEndings } from './fleet/endings.js';
 export type { AnyBatchHandler, BatchContext, BatchHandler, BatchResults } from './handler/batch-handler.js';
 export { defineJob } from './handler/define-job.js';
 export type { DefinedHandler, DefinedRequest, JobDefinition, JobDefinitionOptions, RequestOptions } from './handler/define-job.js';
@@ -73,23 +71,6 @@ export { JobFailedError, ResultTimeoutError } from './waiting/results.js';
 export type { DeliveryOutcome, DeliveryReport } from './worker-pool/delivery-events.js';
 export type { WorkerPoolOptions } from './worker-pool/pool-options.js';
 export type { PoolSnapshot, WorkerFigures } from './worker-pool/pool-snapshot.js';
-export { assertQueueRules, type QueueDeclaration, type QueueOverride, type QueueWorkers } from './worker-pool/served-queues.js';
+export type { QueueDeclaration, QueueOverride, QueueWorkers } from './worker-pool/served-queues.js';
 export type { UnservedJobs, UnservedReason } from './worker-pool/supervise/unserved-jobs.js';
 export { WorkerPool } from './worker-pool.js';
-
-// Applications do not need these helpers. They stay exported for existing code, and the reference leaves them out (ADR 0052).
-export { /** @deprecated Internal to orchd. */ readInstant } from './job/instant.js';
-export { /** @deprecated Internal to orchd. */ withTraceContext } from './job/trace-context.js';
-export {
-  /** @deprecated Internal to orchd. */ type RemoteDeliveries,
-  /** @deprecated Internal to orchd. */ type RemoteFailure,
-  /** @deprecated Internal to orchd. */ type RemoteHeartbeat,
-} from './remote-workers/remote-deliveries.js';
-export { /** @deprecated Internal to orchd. */ assertRemoteTypes } from './handler/remote-types.js';
-export {
-  /** @deprecated Internal to orchd. */ RemoteWorkers,
-  /** @deprecated Internal to orchd. */ type RemoteClaim,
-} from './remote-workers/remote-workers.js';
-export { /** @deprecated Internal to orchd. */ type SchedulesHost } from './schedule/schedules.js';
-export { awaitsCrashTurn, isCrashSuspect } from './worker-pool/claim/crash-suspects.js';
-export { maskUserData } from './saved/user-data.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, JOB_STATES, OrchdError, requireCapability, systemClock } from '@orchd/storage/core';
+import { InvalidArgumentError, JOB_STATES, OrchdError, systemClock } from '@orchd/storage/core';
 import type {
   EnqueueOutcome,
   GroupList,
@@ -11,7 +11,7 @@ import type {
   AnyTransaction,
   TransactionOption,
 } from '@orchd/storage/core';
-import { checkFlag, checkOptions, checkStates, is, withQuery } from '@orchd/storage/internal';
+import { checkFlag, checkOptions, checkStates, is, requireCapability, withQuery } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';

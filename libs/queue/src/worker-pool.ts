@@ -1,8 +1,8 @@
 import { constants } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { inCleanContext, InvalidArgumentError, LIMITS, MAX_TIMER_MS, requireCapability } from '@orchd/storage/core';
+import { InvalidArgumentError, LIMITS, MAX_TIMER_MS } from '@orchd/storage/core';
 import type { Clock, JobProgress, Lease, StorageAdapter } from '@orchd/storage/core';
-import { checkInteger } from '@orchd/storage/internal';
+import { checkInteger, inCleanContext, requireCapability } from '@orchd/storage/internal';
 import { addDeliveryListeners } from './delivery-listeners.js';
 import type { FigureRecorder } from './fleet/figure-recorder.js';
 import { FleetMember } from './fleet/fleet-member.js';

@@ -5,7 +5,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FolderLockedError } from './adapters/wal/log/disk/folder-lock.js';
 import { assertApart } from './adapters/wal/wal-tools.js';
-import { InvalidArgumentError, isJobImporter, newJobId, OrchdError, type Durability, type StorageAdapter } from './contract/index.js';
+import { InvalidArgumentError, OrchdError, type Durability, type StorageAdapter } from './contract/index.js';
+import { isJobImporter } from './contract/storage-adapter.js';
+import { newJobId } from './contract/job-id.js';
 import { assertNoClients, assertNoWorkers, findWorker, hasHeartbeats } from './moving/live-processes.js';
 import { MIGRATION_RECORDS, readProgress, readRecord, writeProgress } from './moving/move-progress.js';
 import { StorageCopy } from './moving/storage-copy.js';

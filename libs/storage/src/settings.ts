@@ -1,8 +1,3 @@
-/* Entry point for the setting parsers. It lets a command-line program start without loading Nest. */
+// The setting parsers, which the command line loads without the rest of `internal.ts`. The published package does not export this entry point.
 export { OrchdError } from './contract/errors.js';
-export {
-  /** @deprecated Internal to orchd. */ bareText,
-  /** @deprecated Internal to orchd. */ durationMs,
-  /** @deprecated Internal to orchd. */ environmentText,
-  /** @deprecated Internal to orchd. */ withBareNames,
-} from './settings/setting-text.js';
+export { bareText, durationMs, environmentText, withBareNames } from './settings/setting-text.js';

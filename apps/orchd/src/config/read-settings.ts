@@ -1,5 +1,5 @@
-import { bareText, InvalidArgumentError, shownText, withBareNames } from '@orchd/storage';
-import { BadSetting, environmentName, readVariable } from '@orchd/storage/internal';
+import { InvalidArgumentError } from '@orchd/storage';
+import { BadSetting, bareText, environmentName, readVariable, shownText, withBareNames } from '@orchd/storage/internal';
 import { Option, type Command } from 'commander';
 import { CliCommand, lacksValue } from '../cli/cli-command.js';
 import { settingWarnings, type GivenSetting } from './setting-warnings.js';

@@ -1,23 +1,21 @@
-import { assertRedactPaths, assertTokens, type ApiToken, type Scope } from '@orchd/api';
-import { assertQueueRules, assertRemoteTypes, type QueueRules } from '@orchd/queue';
+import type { ApiToken, Scope } from '@orchd/api';
+import { assertRedactPaths, assertTokens } from '@orchd/api/internal';
+import type { QueueRules } from '@orchd/queue';
+import { assertQueueRules, assertRemoteTypes } from '@orchd/queue/internal';
+import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage';
 import {
   assertPostgresSchema,
   assertPostgresUrl,
   assertRedisPem,
   assertRedisUrl,
   assertRemoteUrl,
-  InvalidArgumentError,
-  LIMITS,
-  QUEUE_PATTERN,
-  STORAGE_KINDS,
-} from '@orchd/storage';
-import {
   BadSetting,
   duration,
   entriesOf,
   folder,
   integer,
   rephrased,
+  STORAGE_KINDS,
   type SettingParser,
   type StorageFlags,
 } from '@orchd/storage/internal';

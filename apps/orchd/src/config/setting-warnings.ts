@@ -1,5 +1,4 @@
-import { bareText, environmentText } from '@orchd/storage';
-import { environmentName, missingUrlFileWarning } from '@orchd/storage/internal';
+import { bareText, environmentName, environmentText, missingUrlFileWarning } from '@orchd/storage/internal';
 import { type ServiceSetting } from './setting-table.js';
 import type { Settings } from './settings.js';
 import { shadowedVariables } from './shadowed-variables.js';

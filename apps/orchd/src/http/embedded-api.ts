@@ -2,9 +2,11 @@
 import type { DynamicModule, LoggerService } from '@nestjs/common';
 import { APP_FILTER, NestFactory } from '@nestjs/core';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import { accessProblem, HttpErrorFilter, HttpProblem, OrchdApiModule, type ApiToken, type Caller, type OrchdApiOptions } from '@orchd/api';
+import { OrchdApiModule, type ApiToken, type Caller, type OrchdApiOptions } from '@orchd/api';
+import { accessProblem, HttpErrorFilter, HttpProblem } from '@orchd/api/internal';
 import type { QueueParts, ServeApi } from '@orchd/api/handler-types';
-import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool, type Log } from '@orchd/queue';
+import { HandlerRegistry, QueueService, WorkerPool, type Log } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { OrchdError, StorageAdapter } from '@orchd/storage';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { posix } from 'node:path';

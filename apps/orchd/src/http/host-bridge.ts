@@ -1,4 +1,4 @@
-import { HttpProblem } from '@orchd/api';
+import { HttpProblem } from '@orchd/api/internal';
 import type { HttpHandler, NodeResponse } from '@orchd/api/handler-types';
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders, type Server, type ServerResponse } from 'node:http';
 import { duplexPair, pipeline, Readable, type Duplex } from 'node:stream';

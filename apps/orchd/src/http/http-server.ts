@@ -1,6 +1,8 @@
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import { accessProblem, errorAnswer, foreignProblem, HttpProblem, type ApiToken, type HttpErrorCode, type StorageStream } from '@orchd/api';
-import { OrchdError, STREAM_PROTOCOL } from '@orchd/storage';
+import type { ApiToken, HttpErrorCode } from '@orchd/api';
+import { accessProblem, errorAnswer, foreignProblem, HttpProblem, type StorageStream } from '@orchd/api/internal';
+import { OrchdError } from '@orchd/storage';
+import { STREAM_PROTOCOL } from '@orchd/storage/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
 import { IncomingMessage, STATUS_CODES, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

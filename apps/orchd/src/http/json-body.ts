@@ -1,4 +1,4 @@
-import { HttpProblem } from '@orchd/api';
+import { HttpProblem } from '@orchd/api/internal';
 import type { FastifyInstance } from 'fastify';
 import { printParseErrorCode, visit } from 'jsonc-parser';
 import { isUtf8 } from 'node:buffer';

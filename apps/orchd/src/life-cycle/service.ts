@@ -1,8 +1,9 @@
 import 'reflect-metadata';
 import { NestApplication, NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
-import { StorageStream } from '@orchd/api';
-import { RemoteWorkers, WorkerPool } from '@orchd/queue';
+import { StorageStream } from '@orchd/api/internal';
+import { WorkerPool } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { hasCode, OrchdError, StorageAdapter, systemClock } from '@orchd/storage';
 import { isUndecryptable } from '@orchd/storage/internal';
 import { lookup } from 'node:dns/promises';

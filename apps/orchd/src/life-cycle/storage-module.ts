@@ -1,4 +1,5 @@
-import { shownText, type StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage';
+import { shownText } from '@orchd/storage/internal';
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { CommandError } from '../cli/command-error.js';

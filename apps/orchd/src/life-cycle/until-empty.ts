@@ -1,5 +1,6 @@
 import type { INestApplicationContext } from '@nestjs/common';
-import { QueueService, RemoteWorkers, type WorkerPool } from '@orchd/queue';
+import { QueueService, type WorkerPool } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { StorageAdapter } from '@orchd/storage';
 import type { Settings } from '../config/settings.js';
 import type { Logger } from '../logging/logger.js';

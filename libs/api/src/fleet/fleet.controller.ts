@@ -1,7 +1,8 @@
 import { Delete, Get, Post, Put, Req } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from '../http/api-controller.js';
-import { QueueOverrideDto, toProcessDto, toQueueOverride, toQueueSettingsDto } from './fleet.dto.js';
+import { toProcessDto, toQueueOverride, toQueueSettingsDto } from './fleet-conversions.js';
+import { QueueOverrideDto } from './fleet.dto.js';
 import type { ProcessIdDto, ProcessListDto, QueueSettingsDto, QueueSettingsListDto } from './fleet.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';

@@ -1,4 +1,5 @@
-import { withTraceContext, type JobRequest } from '@orchd/queue';
+import type { JobRequest } from '@orchd/queue';
+import { withTraceContext } from '@orchd/queue/internal';
 import { DEDUPE_KEY_MAX, type StorageCapabilities } from '@orchd/storage/core';
 import { nodeRequest, type HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';

@@ -1,5 +1,6 @@
 // The one answer to "Why is this job not running?", which the dashboard and the CLI only display.
-import { awaitsCrashTurn, lastFailure, type FleetProcess, type Job, type QueueOverride } from '@orchd/queue';
+import { lastFailure, type FleetProcess, type Job, type QueueOverride } from '@orchd/queue';
+import { awaitsCrashTurn } from '@orchd/queue/internal';
 import type { GroupHold } from '@orchd/storage/core';
 import leven from 'leven';
 import type { QueueDto } from '../queues/queue.dto.js';

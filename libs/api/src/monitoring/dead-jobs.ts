@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { QueueService, type RecentEndings, type RecentRuns } from '@orchd/queue';
+import { QueueService } from '@orchd/queue';
+import type { RecentEndings, RecentRuns } from '@orchd/queue/internal';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, groupsOf, type Cause } from './error-causes.js';
 import { failingGroups } from './failing-groups.js';

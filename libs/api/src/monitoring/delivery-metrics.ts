@@ -1,5 +1,6 @@
 import { Inject, Injectable, Optional } from '@nestjs/common';
-import { RemoteWorkers, WorkerPool } from '@orchd/queue';
+import { WorkerPool } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { Counter, Histogram, Registry } from 'prom-client';
 
 const MS_PER_S = 1000;

@@ -1,8 +1,9 @@
 import { Get, Header } from '@nestjs/common';
-import { QueueService, RemoteWorkers, type ProcessStats } from '@orchd/queue';
+import { QueueService, type ProcessStats } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { StorageAdapter, type JobCounts, type StorageHealth } from '@orchd/storage/core';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
-import { toProcessDto, toQueueSettingsDto } from '../fleet/fleet.dto.js';
+import { toProcessDto, toQueueSettingsDto } from '../fleet/fleet-conversions.js';
 import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';

@@ -1,4 +1,4 @@
-import type { RecentRuns } from '@orchd/queue';
+import type { RecentRuns } from '@orchd/queue/internal';
 import type { ErrorGroupDto, FailingTypeDto } from './stats.dto.js';
 
 /** A type that still fails in a quarter of its runs rarely succeeds this often in a row. */

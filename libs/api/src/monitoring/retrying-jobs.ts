@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { isCrashSuspect, lastFailure, QueueService, type Job, type JobFailure, type RecentRuns } from '@orchd/queue';
+import { lastFailure, QueueService, type Job, type JobFailure } from '@orchd/queue';
+import { isCrashSuspect, type RecentRuns } from '@orchd/queue/internal';
 import { StorageAdapter } from '@orchd/storage/core';
 import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from './costly-answer.js';

@@ -1,5 +1,6 @@
 import { Get, Req } from '@nestjs/common';
-import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
+import { QueueService, type UnservedJobs } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { StorageAdapter } from '@orchd/storage/core';
 import { isFilling, memoryWarning } from '@orchd/storage/internal';
 import { ApiController } from '../http/api-controller.js';

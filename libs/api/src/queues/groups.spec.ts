@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
-import { HandlerRegistry, RemoteWorkers, StorageAdapter } from '@orchd/queue';
+import { HandlerRegistry, StorageAdapter } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import type { AuditDto } from '../access/access.dto.js';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import type { GroupListDto } from './group.dto.js';

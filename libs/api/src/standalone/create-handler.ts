@@ -1,6 +1,6 @@
-import { InvalidArgumentError, RemoteWorkers, type Queue } from '@orchd/queue/standalone';
-import { inCleanContext } from '@orchd/storage/core';
-import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
+import { InvalidArgumentError, type Queue } from '@orchd/queue/standalone';
+import { RemoteWorkers } from '@orchd/queue/internal';
+import { checkObject, checkOptions, inCleanContext, is, type OptionChecks } from '@orchd/storage/internal';
 import { existsSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';

@@ -1,4 +1,5 @@
-import type { Log, Queue, RemoteWorkerOptions, RemoteWorkers } from '@orchd/queue/standalone';
+import type { Log, Queue, RemoteWorkerOptions } from '@orchd/queue/standalone';
+import type { RemoteWorkers } from '@orchd/queue/internal';
 import type { StorageAdapter } from '@orchd/storage/core';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ApiToken, Caller } from '../access/caller.js';

@@ -1,4 +1,5 @@
-import type { CallName, ExtendOutcome, ExtendRequest, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
+import type { ExtendOutcome, ExtendRequest, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
+import type { CallName } from '@orchd/storage/internal';
 
 interface Held {
   readonly epoch: number;

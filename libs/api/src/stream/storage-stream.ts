@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { QueueService, RemoteWorkers } from '@orchd/queue';
-import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage/core';
-import type { CallInterceptor, CallName, ClaimRequest, JobUpdate, PauseOptions, RecordChange, ReleaseOptions } from '@orchd/storage/core';
-import { checkUpdate } from '@orchd/storage/internal';
+import { QueueService } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
+import { OrchdError, StorageAdapter } from '@orchd/storage/core';
+import type { ClaimRequest, JobUpdate, PauseOptions, RecordChange, ReleaseOptions } from '@orchd/storage/core';
+import { checkUpdate, leasesExpire, StorageServer, type CallInterceptor, type CallName } from '@orchd/storage/internal';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { authenticate } from '../access/access.guard.js';

@@ -1,4 +1,5 @@
-import { hasCode, type CallName, type ScheduleChange, type StorageAdapter } from '@orchd/storage/core';
+import { hasCode, type ScheduleChange, type StorageAdapter } from '@orchd/storage/core';
+import type { CallName } from '@orchd/storage/internal';
 import { setImmediate } from 'node:timers/promises';
 import { isJob, type AuditTrail } from '../access/audit-trail.js';
 

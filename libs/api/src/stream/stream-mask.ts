@@ -1,5 +1,6 @@
-import { maskUserData } from '@orchd/queue';
-import type { CallName, JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
+import { maskUserData } from '@orchd/queue/internal';
+import type { JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
+import type { CallName } from '@orchd/storage/internal';
 import type { Redaction, ValueKind } from '../access/redaction.js';
 import type { HttpRequest } from '../http/http-message.js';
 

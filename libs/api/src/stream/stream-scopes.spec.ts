@@ -1,4 +1,4 @@
-import type { CallName } from '@orchd/storage/core';
+import type { CallName } from '@orchd/storage/internal';
 import { scopesOfCall } from './stream-scopes.js';
 
 describe.each<[string, CallName[]]>([

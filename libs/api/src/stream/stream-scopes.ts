@@ -1,7 +1,6 @@
-import { NO_RETRY_SIGNAL, RESERVED_SIGNALS } from '@orchd/storage/internal';
+import { NO_RETRY_SIGNAL, RESERVED_SIGNALS, type CallName } from '@orchd/storage/internal';
 import type {
   AckOptions,
-  CallName,
   EnqueueOptions,
   GroupQuery,
   NewJob,

@@ -1,5 +1,6 @@
 import { Logger, Post, Req, Res, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
-import { RemoteWorkers, type Job } from '@orchd/queue';
+import type { Job } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { StorageAdapter, type Lease } from '@orchd/storage/core';
 import { setMaxListeners } from 'node:events';
 import { ApiController } from '../http/api-controller.js';

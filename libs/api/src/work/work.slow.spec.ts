@@ -1,7 +1,8 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import { HandlerRegistry, QueueService, RemoteWorkers, type JobRequest } from '@orchd/queue';
+import { HandlerRegistry, QueueService, type JobRequest } from '@orchd/queue';
+import { RemoteWorkers } from '@orchd/queue/internal';
 import { OrchdError, StorageAdapter } from '@orchd/storage';
 import { setTimeout } from 'node:timers/promises';
 import type { OrchdApiOptions } from '../api-options.js';

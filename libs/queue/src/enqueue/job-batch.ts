@@ -1,6 +1,6 @@
-import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage/core';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage/core';
-import { problemOf, rephrased } from '@orchd/storage/internal';
+import { newJobId, problemOf, rephrased } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import type { JobFactory } from './job-factory.js';
 import { whenReady } from '../job/schema.js';

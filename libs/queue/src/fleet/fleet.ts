@@ -1,4 +1,5 @@
-import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { OrchdError, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { requireCapability } from '@orchd/storage/internal';
 import { rejectTransactions } from '../mistakes/reject-transactions.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/served-queues.js';
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';

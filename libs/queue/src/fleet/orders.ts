@@ -1,6 +1,6 @@
 // What operators have ordered at run time: other settings for a queue, or that a process stops claiming.
-import { InvalidArgumentError, LIMITS, refuseUnknownOptions, type StorageAdapter } from '@orchd/storage/core';
-import { checkInteger, checkObject } from '@orchd/storage/internal';
+import { InvalidArgumentError, LIMITS, type StorageAdapter } from '@orchd/storage/core';
+import { checkInteger, checkObject, refuseUnknownOptions } from '@orchd/storage/internal';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import { checkLimits, type QueueOverride } from '../worker-pool/served-queues.js';
 import { KINDS, ORDERS_CHANNEL, PEER_JOINED, readRecords } from './records.js';

@@ -122,12 +122,13 @@ export interface HeartbeatRecord {
 /** The schedules, the steps (oldest first), the types, the quiet runs, the options and then the missing keys take the room that the status leaves. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
-  { types, quietRuns = [], missingKeys = [], ...reported }: ProcessStatus,
+  current: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
   declared: readonly DeclaredSchedule[] = [],
   options?: ReportedOptions,
 ): Promise<void> {
+  const { types, quietRuns = [], missingKeys = [], ...reported } = current;
   const status = { ...reported, encryptionKeyIds: storage.capabilities.encryptionKeyIds };
   const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
   let room =

@@ -1,5 +1,6 @@
 import { isNativeError } from 'node:util/types';
-import { inCleanContext, InvalidArgumentError, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { InvalidArgumentError, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext } from '@orchd/storage/internal';
 import { Warnings } from '../mistakes/warnings.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { hasEncryptedMessage, shown } from '../job/unreadable.js';

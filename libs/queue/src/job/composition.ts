@@ -1,6 +1,6 @@
-import { DEBOUNCE_GROUP_PREFIX, InvalidArgumentError, LIMITS, requireCapability } from '@orchd/storage/core';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import type { GroupRate, JobGroup, NewJob, StorageCapabilities, UniqueRequest } from '@orchd/storage/core';
-import { checkDuration, checkInteger } from '@orchd/storage/internal';
+import { checkDuration, checkInteger, DEBOUNCE_GROUP_PREFIX, requireCapability } from '@orchd/storage/internal';
 import { hash } from 'node:crypto';
 import type { Debounce, JobRequest, RequestDefaults } from './job-request.js';
 

@@ -1,10 +1,10 @@
-import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
+import { LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
 import { setTimeout } from '../real-timers.js';
 import { defaultClock } from '../time/default-clock.js';
 import type { KnownInterest } from '../waiting/interest.js';
 import { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import { EVENT_CHANNEL, FINAL_STATES, type ParentEvent, type WorkerEvent } from './live-event.js';
-import { usableBytes } from '@orchd/storage/internal';
+import { inCleanContext, usableBytes } from '@orchd/storage/internal';
 
 /** After a broadcast, further events are collected for this long. On PostgreSQL each broadcast is a commit. */
 const GATHER_MS = 50;

@@ -1,5 +1,5 @@
-import { leasesExpire, systemClock, type StorageAdapter } from '@orchd/storage/core';
-import { waitAtMost } from '@orchd/storage/internal';
+import { systemClock, type StorageAdapter } from '@orchd/storage/core';
+import { leasesExpire, waitAtMost } from '@orchd/storage/internal';
 import { readProcesses } from '../fleet/process.js';
 import { AFTER_OPEN_MS } from './reaper.js';
 

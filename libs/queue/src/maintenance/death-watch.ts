@@ -1,5 +1,5 @@
-import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage/core';
-import { isEncrypted } from '@orchd/storage/internal';
+import type { JobRecord, SharedRecord, StorageAdapter } from '@orchd/storage/core';
+import { DEATH_NOTICES, isEncrypted } from '@orchd/storage/internal';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { parseStored } from '../job/job.js';
 import { getShown, shown } from '../job/unreadable.js';

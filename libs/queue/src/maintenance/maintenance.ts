@@ -1,4 +1,5 @@
-import { InvalidArgumentError, leasesExpire, type StorageAdapter } from '@orchd/storage/core';
+import { InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
+import { leasesExpire } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';

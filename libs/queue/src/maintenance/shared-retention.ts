@@ -1,5 +1,6 @@
 // Any process may prune, so the retention of each queue is a shared record. ADR 0054 explains who writes and deletes it.
-import { requireCapability, type PrunePolicy, type StorageAdapter } from '@orchd/storage/core';
+import type { PrunePolicy, StorageAdapter } from '@orchd/storage/core';
+import { requireCapability } from '@orchd/storage/internal';
 import { readRecords } from '../fleet/records.js';
 import { defaultLog } from '../logging/log.js';
 import { RETENTION_OPTIONS, type DeclaredQueues, type QueueRetention } from '../queue-rules.js';

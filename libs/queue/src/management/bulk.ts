@@ -1,4 +1,4 @@
-import { InvalidArgumentError, requireCapability } from '@orchd/storage/core';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, ListQuery } from '@orchd/storage/core';
 import {
   checkChoice,
@@ -8,6 +8,7 @@ import {
   is,
   isUndecryptable,
   pendingRunOf,
+  requireCapability,
   type OptionChecks,
 } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';

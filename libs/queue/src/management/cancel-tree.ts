@@ -1,5 +1,5 @@
-import { hasCode, OrchdError, requireCapability, type CancelOptions, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
-import { assertInStates, isUndecryptable } from '@orchd/storage/internal';
+import { hasCode, OrchdError, type CancelOptions, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { assertInStates, isUndecryptable, requireCapability } from '@orchd/storage/internal';
 import { getRelative, getTogether } from '../job/paced-reads.js';
 import type { JobEvents } from '../handler/job-events.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';

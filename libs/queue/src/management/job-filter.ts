@@ -1,5 +1,6 @@
-import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orchd/storage/core';
+import { InvalidArgumentError, matchesFilters } from '@orchd/storage/core';
 import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage/core';
+import { refuseUnknownOptions } from '@orchd/storage/internal';
 import { timestampMs, type Instant } from '../job/instant.js';
 import { searchedKey } from '../job/composition.js';
 import { lastFailure } from '../handler/last-failure.js';

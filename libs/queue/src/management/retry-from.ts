@@ -1,5 +1,6 @@
 // The operator's side of a retry from a step. Only a worker can change saved values, so this stores a request for the next delivery.
-import { jobIsEmptied, OrchdError, InvalidArgumentError, requireCapability, type StorageAdapter } from '@orchd/storage/core';
+import { jobIsEmptied, OrchdError, InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
+import { requireCapability } from '@orchd/storage/internal';
 import { readFailure } from '../saved/final-failure.js';
 import { readNoRetry } from '../saved/no-retry.js';
 import { planRetry, readCalls, readLastRetry, sendRetryRequest, type PlannedRetry } from '../saved/retry-from.js';

@@ -1,5 +1,6 @@
 import { SpanStatusCode, trace, type Attributes, type Span, type Tracer, type TracerProvider } from '@opentelemetry/api';
-import { LIMITS, OrchdError, refuseUnknownOptions } from '@orchd/storage/core';
+import { LIMITS, OrchdError } from '@orchd/storage/core';
+import { refuseUnknownOptions } from '@orchd/storage/internal';
 import { errorFields, failureText, stackOf } from '../handler/failure-text.js';
 
 /** The options of the tracing middleware. */

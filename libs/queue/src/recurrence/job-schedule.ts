@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
+import { DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
-import { counterpartOf, rephrased } from '@orchd/storage/internal';
+import { checkNewJob, counterpartOf, rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
 import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
@@ -111,7 +111,7 @@ export class Recurrence {
   }
 
   /** Limits a listing to the runs after `ms`. A timestamp starts with a digit, and a colon sorts directly after the digits. */
-  idsAfter(ms: number): Pick<ListQuery, 'cursor' | 'beforeId'> {
+  idsAfter(ms: number): ListQuery {
     return { cursor: this.idAt(ms), beforeId: `${this.type}:${this.name}::` };
   }
 }

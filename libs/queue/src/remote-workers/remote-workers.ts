@@ -1,8 +1,8 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidArgumentError, leasesExpire, OrchdError, RepeatableClaims, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
-import { claimForWorker, isEncrypted, undecryptable } from '@orchd/storage/internal';
+import { InvalidArgumentError, OrchdError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { claimForWorker, isEncrypted, leasesExpire, RepeatableClaims, undecryptable } from '@orchd/storage/internal';
 import { addDeliveryListeners } from '../delivery-listeners.js';
 import { HistoryWriter } from '../fleet/history-writer.js';
 import { OrderWatch, type Orders } from '../fleet/orders.js';
@@ -30,7 +30,7 @@ const CLEAN_UP_DELAY_MS = 5000;
 /** The limits of a queue, which apply across all workers. */
 export type QueueLimits = Omit<QueueWorkers, 'workers'>;
 
-/** The options of {@link RemoteWorkers}. The retention options apply only in a process without a worker pool. */
+/** The options for workers that use HTTP. The retention options apply only in a process without a worker pool. */
 export interface RemoteWorkerOptions extends Pick<WorkerPoolOptions, 'timeoutMs' | (`keep${string}` & keyof WorkerPoolOptions) | 'log'> {
   /** The limits of each queue. A limit that this process's worker pool has for the queue takes precedence. Defaults to no limits. */
   readonly queues?: Readonly<Record<string, QueueLimits>>;

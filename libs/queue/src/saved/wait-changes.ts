@@ -1,6 +1,6 @@
 // An operator's request to stop or move a job's wait. It is stored, because a job can also be delivered early for other reasons (ADR 0026).
-import { hasCode, LIMITS, newJobId, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
-import { WAIT_CHANGE_SIGNAL } from '@orchd/storage/internal';
+import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { newJobId, WAIT_CHANGE_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { savedValues, readSignals } from './saved-values.js';
 import { readStep, type SuspendedState } from './step-format.js';

@@ -36,9 +36,7 @@ export interface ScheduledQueue {
   get(id: string): Promise<Job | null>;
   /** Schedulers skip the schema, so that a payload that is no longer valid becomes a dead job instead of blocking its schedule. */
   enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<unknown>;
-  list(
-    query: Pick<ListQuery, 'cursor' | 'beforeId' | 'limit' | 'state' | 'type' | 'order' | 'brief'>,
-  ): Promise<{ readonly jobs: readonly Job[] }>;
+  list(query: ListQuery): Promise<{ readonly jobs: readonly Job[] }>;
   /** Runs are withdrawn in the storage, so these two are not called. Programs that pass them to `scheduleInto` must still compile. */
   cancel?(id: string): Promise<unknown>;
   forget?(id: string): Promise<unknown>;

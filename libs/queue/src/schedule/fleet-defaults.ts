@@ -1,4 +1,5 @@
-import { checkNewJob, type Clock, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage/core';
+import type { Clock, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
+import { checkNewJob } from '@orchd/storage/internal';
 import type { JobFactory } from '../enqueue/job-factory.js';
 import { readLivingHeartbeats, type HeartbeatRecord, type ReportedOptions } from '../fleet/process.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';

@@ -1,6 +1,13 @@
-import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage/core';
+import { ID_PATTERN, InvalidArgumentError, OrchdError, SCHEDULE_PATTERN } from '@orchd/storage/core';
 import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
-import { checkInteger, checkObject, isUndecryptable, missingKeyId, type StopScheduleQuery } from '@orchd/storage/internal';
+import {
+  checkInteger,
+  checkObject,
+  isUndecryptable,
+  missingKeyId,
+  refuseUnknownOptions,
+  type StopScheduleQuery,
+} from '@orchd/storage/internal';
 import { readDeclaredSchedules, readProcesses, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { rejectTransactions } from '../mistakes/reject-transactions.js';
@@ -75,6 +82,7 @@ export class Schedules {
     rejectTransactions(this.prototype, ['put', 'pause', 'resume', 'delete', 'run']);
   }
 
+  /** @internal */
   constructor(private readonly host: SchedulesHost) {
     this.#pauses = new PausedSchedules(host.storage);
   }

@@ -1,6 +1,6 @@
-import { InvalidArgumentError, LIMITS, refuseUnknownOptions } from '@orchd/storage/core';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import type { JobMeta, ScheduleQuery, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
-import { checkInteger, checkObject } from '@orchd/storage/internal';
+import { checkInteger, checkObject, refuseUnknownOptions } from '@orchd/storage/internal';
 import { payloadText, type JobRequest, type RequestDefaults } from '../job/job-request.js';
 import { assertDecrypted } from '../job/unreadable.js';
 import { nextTurn } from '../real-timers.js';

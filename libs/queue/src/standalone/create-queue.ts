@@ -1,6 +1,6 @@
-import { inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage/core';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage/core';
-import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
+import { checkObject, createStorageFor, inCleanContext, leaveLoadingContext, unusedSettingWarnings } from '@orchd/storage/internal';
 import type { AnyBatchHandler, BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
 import type { CancelHandler, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';

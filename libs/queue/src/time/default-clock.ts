@@ -1,4 +1,5 @@
-import { realClock, systemClock, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { systemClock, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { realClock } from '@orchd/storage/internal';
 
 /**
  * Returns the clock for working with a storage. A storage in this process follows a test's fake timers. The leases and polls of a shared one

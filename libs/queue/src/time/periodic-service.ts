@@ -1,4 +1,5 @@
-import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import type { Clock, StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext } from '@orchd/storage/internal';
 import { inWords, type Log } from '../logging/log.js';
 
 export interface PeriodicSettings {

@@ -1,7 +1,7 @@
 // What waiting processes and workers broadcast to each other (ADR 0059). A message is its sender's tag followed by words, separated by spaces.
 import { randomBytes } from 'node:crypto';
-import { inCleanContext, LIMITS, type StorageAdapter } from '@orchd/storage/core';
-import { usableBytes } from '@orchd/storage/internal';
+import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext, usableBytes } from '@orchd/storage/internal';
 
 /** A process lists the jobs that it waits for, and the jobs and queues that it watches. */
 export const INTEREST_CHANNEL = 'job-waits';

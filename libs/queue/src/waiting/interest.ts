@@ -1,7 +1,7 @@
 // Processes announce what they wait for or watch, so that workers send and keep nothing else. An announcement expires unless it is repeated,
 // so nothing has to be stored or cleaned up.
-import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/core';
-import { isEncrypted } from '@orchd/storage/internal';
+import type { Clock, StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext, isEncrypted } from '@orchd/storage/internal';
 import { FINISHED_CHANNEL, INTEREST_CHANNEL, WordSender } from './channels.js';
 import { KEEP_MS, MAX_KEEP_MS } from './outcomes.js';
 import { announceToOldWorkers, listenToOldWatchers, oldTopic } from './version-0.4.js';

@@ -1,6 +1,7 @@
 // Polling is turned off, so a wait finishes only if it is notified or if the test calls `poll`.
 import { jest } from '@jest/globals';
-import { newJobId, OrchdError, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { OrchdError, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { newJobId } from '@orchd/storage/internal';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { turns, until } from '../worker-pool/pool.fixture.js';

@@ -1,5 +1,6 @@
 // Turns the end of a wait into a result, or into the error that explains why there is none.
-import { checkNewJob, InvalidArgumentError, OrchdError, type EnqueueOutcome, type NewJob } from '@orchd/storage/core';
+import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type NewJob } from '@orchd/storage/core';
+import { checkNewJob } from '@orchd/storage/internal';
 import { recognizeAcrossCopies } from '../handler/across-copies.js';
 import { toJob, type Job } from '../job/job.js';
 import { inWords } from '../logging/log.js';

@@ -1,5 +1,5 @@
-import { inCleanContext, LIMITS, type Clock, type InvalidArgumentError, type JobRecord } from '@orchd/storage/core';
-import type { StallWatch } from '@orchd/storage/internal';
+import { LIMITS, type Clock, type InvalidArgumentError, type JobRecord } from '@orchd/storage/core';
+import { inCleanContext, type StallWatch } from '@orchd/storage/internal';
 import { JobSuspended } from '../handler/durable-context.js';
 import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';

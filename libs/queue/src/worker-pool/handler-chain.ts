@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { inCleanContext, LIMITS, type EnqueueOutcome, type JobRecord } from '@orchd/storage/core';
+import { LIMITS, type EnqueueOutcome, type JobRecord } from '@orchd/storage/core';
+import { inCleanContext } from '@orchd/storage/internal';
 import { payloadText, type JobRequest } from '../job/job-request.js';
 import { jobWith, parsePayload, parseStored, type Job } from '../job/job.js';
 import { ResultText, resultText } from '../job/result-text.js';

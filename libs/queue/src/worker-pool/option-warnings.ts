@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
-import { leasesExpire, LIMITS, type StorageCapabilities } from '@orchd/storage/core';
+import { LIMITS, type StorageCapabilities } from '@orchd/storage/core';
+import { leasesExpire } from '@orchd/storage/internal';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { DEFAULT_LEASE_MS, type PoolSettings, type WorkerPoolOptions } from './pool-options.js';
 

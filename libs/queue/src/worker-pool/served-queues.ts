@@ -1,5 +1,5 @@
-import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, refuseUnknownOptions, type ClaimRate } from '@orchd/storage/core';
-import { checkInteger } from '@orchd/storage/internal';
+import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, type ClaimRate } from '@orchd/storage/core';
+import { checkInteger, refuseUnknownOptions } from '@orchd/storage/internal';
 import { agreed, checkQueueRules, QUEUE_DEFAULTS, type DeclaredQueues, type QueueRules } from '../queue-rules.js';
 
 export const DEFAULT_WORKERS = 16;

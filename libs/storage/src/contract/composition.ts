@@ -57,9 +57,6 @@ export interface GroupList {
   readonly isPartial: boolean;
 }
 
-/** The start of the key of a debounce group. With a limit of 1, a job of such a group keeps its slot while it waits for children (R19). */
-export const DEBOUNCE_GROUP_PREFIX = 'orchd:debounce:';
-
 /** Whether a job releases its unique key when it is first claimed, or when it is done, dead or cancelled. */
 export type UniqueUntil = 'started' | 'finished';
 

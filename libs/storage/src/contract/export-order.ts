@@ -1,4 +1,4 @@
-import { DEBOUNCE_GROUP_PREFIX } from './composition.js';
+import { DEBOUNCE_GROUP_PREFIX } from './debounce-group.js';
 import type { JobRecord } from './job-record.js';
 
 /** A parent keeps the slot of its debounce group while it waits (R19), so the group's next job must not be imported before it. */

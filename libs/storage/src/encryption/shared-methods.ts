@@ -1,7 +1,7 @@
 // The methods of the contract that carry schedules, shared records and broadcasts.
 import { checkScheduleChange } from '../contract/arguments.js';
-import { DEATH_NOTICES, LIMITS, type JobRecord, type ScheduleRecord, type StorageAdapter } from '../contract/index.js';
-import { checkBroadcast, checkRecordChange } from '../contract/shared-records.js';
+import { LIMITS, type JobRecord, type ScheduleRecord, type StorageAdapter } from '../contract/index.js';
+import { checkBroadcast, checkRecordChange, DEATH_NOTICES } from '../contract/shared-records.js';
 import type { Cipher } from './cipher.js';
 import { fieldsOf, isEncrypted, KEY_RECORDS, keyIdOf, undecryptable, type StopScheduleQuery } from './ciphertext.js';
 import { decryptJob } from './job-methods.js';

@@ -1,4 +1,5 @@
-import { DEBOUNCE_GROUP_PREFIX, type GroupList, type GroupStatus } from '../contract/index.js';
+import type { GroupList, GroupStatus } from '../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../contract/debounce-group.js';
 import { GroupTime, restAfterAdmission, restAfterRefund, type HoldRequest } from './group-time.js';
 import type { JobEntry } from './job-entry.js';
 import type { GroupTimeEvent, JobEvent, Now, StoredGroupTime } from './job-event.js';

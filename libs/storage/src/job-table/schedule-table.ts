@@ -1,5 +1,6 @@
-import { isExtendedSchedule, LIMITS, tooManySchedules } from '../contract/index.js';
+import { LIMITS, tooManySchedules } from '../contract/index.js';
 import type { ScheduleChange, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
+import { isExtendedSchedule } from '../contract/arguments.js';
 import { IdIndex } from './id-index.js';
 import type { ScheduleEvent, StandaloneEntry } from './job-event.js';
 import { TimerHeap } from './timer-heap.js';

@@ -1,6 +1,6 @@
 // Copies the contents of one open storage to another. It uses only the contract.
-import { BUILT_IN_CAPABILITIES } from '../contract/capabilities.js';
-import { checkJobSupported, fitsSavedValue, hasCode, InvalidArgumentError, LIMITS, requireCapability } from '../contract/index.js';
+import { BUILT_IN_CAPABILITIES, checkJobSupported, requireCapability } from '../contract/capabilities.js';
+import { fitsSavedValue, hasCode, InvalidArgumentError, LIMITS } from '../contract/index.js';
 import type {
   JobImporter,
   MovedJob,

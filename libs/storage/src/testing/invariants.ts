@@ -1,5 +1,6 @@
 import assert from './assert.js';
-import { DEBOUNCE_GROUP_PREFIX, type JobGroup, type JobRecord } from '../contract/index.js';
+import type { JobGroup, JobRecord } from '../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../contract/debounce-group.js';
 
 const CLEAN_UP_STATES = {
   requested: ['active'],

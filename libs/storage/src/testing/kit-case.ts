@@ -1,4 +1,5 @@
-import { isJobImporter, type StorageAdapter } from '../contract/index.js';
+import type { StorageAdapter } from '../contract/index.js';
+import { isJobImporter } from '../contract/storage-adapter.js';
 import assert from './assert.js';
 import type { StorageFixture, StorageFixtureFactory } from './storage-fixture.js';
 import { Workbench } from './workbench.js';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { OrchdError, realClock, type ClaimRequest } from '@orchd/storage';
-import { BEFORE_NEXT_POLL } from '@orchd/storage/internal';
+import { OrchdError, type ClaimRequest } from '@orchd/storage';
+import { BEFORE_NEXT_POLL, realClock } from '@orchd/storage/internal';
 import { writeHeartbeat, type ProcessStatus } from '../../fleet/process.js';
 import type { HandlerOptions } from '../../handler/handler.js';
 import type { JobRequest } from '../../job/job-request.js';

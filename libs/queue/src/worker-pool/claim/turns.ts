@@ -1,4 +1,5 @@
-import { realClock, type Clock, type JobRecord } from '@orchd/storage/core';
+import type { Clock, JobRecord } from '@orchd/storage/core';
+import { realClock } from '@orchd/storage/internal';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { isBuiltInClock } from '../../time/default-clock.js';
 import { POLICY } from '../policy.js';

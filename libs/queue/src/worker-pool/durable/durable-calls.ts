@@ -1,14 +1,6 @@
-import {
-  backoffDelayMs,
-  hasCode,
-  InvalidArgumentError,
-  LIMITS,
-  OrchdError,
-  requireCapability,
-  SIGNAL_NAME_PATTERN,
-} from '@orchd/storage/core';
+import { backoffDelayMs, hasCode, InvalidArgumentError, LIMITS, OrchdError, SIGNAL_NAME_PATTERN } from '@orchd/storage/core';
 import type { ExtendOutcome, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage/core';
-import { is, isUndecryptable } from '@orchd/storage/internal';
+import { is, isUndecryptable, requireCapability } from '@orchd/storage/internal';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { savedError, waitCall } from '../../handler/context-errors.js';

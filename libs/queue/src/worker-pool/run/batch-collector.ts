@@ -1,4 +1,5 @@
-import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import type { Clock, StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext } from '@orchd/storage/internal';
 import { runBatch, type BatchHandler } from '../../handler/batch-handler.js';
 import type { BatchOptions } from '../../handler/handler.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';

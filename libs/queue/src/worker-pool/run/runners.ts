@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
-import { leasesExpire, type StorageAdapter } from '@orchd/storage/core';
+import type { StorageAdapter } from '@orchd/storage/core';
+import { leasesExpire } from '@orchd/storage/internal';
 import type { Handler } from '../../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';

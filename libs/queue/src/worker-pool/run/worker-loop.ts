@@ -1,13 +1,5 @@
-import {
-  inCleanContext,
-  leasesExpire,
-  LIMITS,
-  type ExtendOutcome,
-  type JobRecord,
-  type Lease,
-  type StorageAdapter,
-} from '@orchd/storage/core';
-import { BEFORE_NEXT_POLL, isEncrypted, undecryptable } from '@orchd/storage/internal';
+import { LIMITS, type ExtendOutcome, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
+import { BEFORE_NEXT_POLL, inCleanContext, isEncrypted, leasesExpire, undecryptable } from '@orchd/storage/internal';
 import { warnIfFailure } from '../../context/returned-failure.js';
 import type { DeliveryEndReason } from '../../handler/job-context.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';

@@ -1,4 +1,5 @@
-import { hasCode, leasesExpire, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { leasesExpire } from '@orchd/storage/internal';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { StorageLatency } from '../storage-latency.js';
 import { inWords, jobLog } from '../../logging/log.js';

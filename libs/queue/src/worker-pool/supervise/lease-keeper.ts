@@ -1,4 +1,5 @@
-import { leasesExpire, type ExtendRequest, type StorageAdapter } from '@orchd/storage/core';
+import type { ExtendRequest, StorageAdapter } from '@orchd/storage/core';
+import { leasesExpire } from '@orchd/storage/internal';
 import { inWords } from '../../logging/log.js';
 import { nextTurn } from '../../real-timers.js';
 import { PeriodicService } from '../../time/periodic-service.js';

@@ -47,7 +47,7 @@ export class UnservedJobsWatch extends PeriodicService {
     settings: PeriodicSettings,
     private readonly storage: StorageAdapter,
     private readonly reasonFor: (queue: string, type: string) => UnservedReason | null,
-    private readonly handlers?: Pick<HandlerRegistry, 'whyMissing'>,
+    private readonly handlers?: HandlerRegistry,
   ) {
     super(settings);
   }

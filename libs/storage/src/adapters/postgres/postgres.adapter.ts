@@ -1,5 +1,5 @@
 import { BUILT_IN_CAPABILITIES } from '../../contract/capabilities.js';
-import { hasCode, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
+import { hasCode, OrchdError, StorageAdapter } from '../../contract/index.js';
 import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSignalQuery, ClaimRequest } from '../../contract/index.js';
 import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
 import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery } from '../../contract/index.js';
@@ -17,7 +17,7 @@ import type {
 } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
 import type { StoredSignal, Transaction, StorageExport } from '../../contract/index.js';
-import { sleep } from '../../contract/real-time.js';
+import { realClock, sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';
 import { OutageGate } from '../../outage/outage-gate.js';

@@ -1,5 +1,6 @@
-import { OrchdError, realClock, systemClock } from '../../contract/index.js';
+import { OrchdError, systemClock } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth, StorageState } from '../../contract/index.js';
+import { realClock } from '../../contract/real-time.js';
 import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import { LOCAL_CAPABILITIES } from '../../local/index.js';
 import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';

@@ -1,4 +1,5 @@
-import { DEBOUNCE_GROUP_PREFIX, type Lease, type NewJob } from '../../contract/index.js';
+import type { Lease, NewJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../../contract/debounce-group.js';
 import assert from '../assert.js';
 import { pending, rejects, rejectsField, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';

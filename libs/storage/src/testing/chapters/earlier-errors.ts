@@ -1,5 +1,6 @@
 import type { JobRecord, MovedJob, RecordedError } from '../../contract/index.js';
-import { isJobImporter, LIMITS } from '../../contract/index.js';
+import { LIMITS } from '../../contract/index.js';
+import { isJobImporter } from '../../contract/storage-adapter.js';
 import assert from '../assert.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';

@@ -1,4 +1,5 @@
-import { isJobImporter, LIMITS, type JobMeta } from '../../contract/index.js';
+import { LIMITS, type JobMeta } from '../../contract/index.js';
+import { isJobImporter } from '../../contract/storage-adapter.js';
 import assert from '../assert.js';
 import { rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';

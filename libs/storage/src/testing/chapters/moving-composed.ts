@@ -1,4 +1,6 @@
-import { DEBOUNCE_GROUP_PREFIX, isJobImporter, LIMITS, type MovedGroupHold, type MovedJob } from '../../contract/index.js';
+import { LIMITS, type MovedGroupHold, type MovedJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../../contract/debounce-group.js';
+import { isJobImporter } from '../../contract/storage-adapter.js';
 import assert from '../assert.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';

@@ -1,5 +1,6 @@
 import assert from '../assert.js';
-import { isJobImporter, type ImportOutcome, type JobState, type MovedJob } from '../../contract/index.js';
+import type { ImportOutcome, JobState, MovedJob } from '../../contract/index.js';
+import { isJobImporter } from '../../contract/storage-adapter.js';
 import { rejects, rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';

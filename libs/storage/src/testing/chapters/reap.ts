@@ -1,4 +1,5 @@
-import { DEATH_NOTICES, LIMITS, type JobRecord } from '../../contract/index.js';
+import { LIMITS, type JobRecord } from '../../contract/index.js';
+import { DEATH_NOTICES } from '../../contract/shared-records.js';
 import assert from '../assert.js';
 import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';

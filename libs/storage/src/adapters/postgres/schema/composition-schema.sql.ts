@@ -1,4 +1,5 @@
-import { DEBOUNCE_GROUP_PREFIX, EMPTIED_PAYLOAD } from '../../../contract/index.js';
+import { EMPTIED_PAYLOAD } from '../../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/debounce-group.js';
 import { NOW } from '../connection/statement.sql.js';
 
 /*

@@ -1,6 +1,7 @@
 import type { Redis } from 'ioredis';
 import { setDeadline } from '../../../contract/deadline.js';
-import { inCleanContext, OrchdError } from '../../../contract/index.js';
+import { OrchdError } from '../../../contract/index.js';
+import { inCleanContext } from '../../../contract/clean-context.js';
 import { clearTimeout, realClock, setTimeout } from '../../../contract/real-time.js';
 import type { ExpiringCredentials } from '../../../login/login-source.js';
 import type { Script, ScriptMode } from '../lua/script.js';

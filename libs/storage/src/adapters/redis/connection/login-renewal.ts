@@ -1,5 +1,6 @@
 import { isDate } from 'node:util/types';
-import { inCleanContext, MAX_TIMER_MS } from '../../../contract/index.js';
+import { MAX_TIMER_MS } from '../../../contract/index.js';
+import { inCleanContext } from '../../../contract/clean-context.js';
 import { realClock, sleep } from '../../../contract/real-time.js';
 import type { ExpiringCredentials, LoginSource } from '../../../login/login-source.js';
 import type { Connection } from './connection.js';

@@ -1,5 +1,6 @@
 import { jest } from '@jest/globals';
-import { checkNewJob, type JobRecord, type NewJob } from '../../../contract/index.js';
+import type { JobRecord, NewJob } from '../../../contract/index.js';
+import { checkNewJob } from '../../../contract/new-job.js';
 import { managedWalk, walk } from '../../../testing/chapters/walk.js';
 import { describeChapters } from '../../../testing/describe-storage-adapter.js';
 import { SeededRandom } from '../../../testing/seeded-random.js';

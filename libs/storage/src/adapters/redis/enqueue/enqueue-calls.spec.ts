@@ -1,4 +1,5 @@
-import { checkNewJob, type NewJob } from '../../../contract/index.js';
+import type { NewJob } from '../../../contract/index.js';
+import { checkNewJob } from '../../../contract/new-job.js';
 import { encodePlain } from './enqueue-calls.js';
 import type { JobOptions } from '../schema/format.js';
 

@@ -1,4 +1,5 @@
-import { DEBOUNCE_GROUP_PREFIX, LIMITS } from '../../../contract/index.js';
+import { LIMITS } from '../../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/debounce-group.js';
 import { HOLDS } from './holds.lua.js';
 import { lazyModule } from './script.js';
 
