@@ -1,7 +1,7 @@
 // npm runs this after an install in a clone, before and after `npm pack`, and before `npm publish`. For an install from a Git URL,
 // npm clones the repository, installs the dev dependencies there, and packs what this script has built.
 import { execSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, realpathSync, unlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { BUILD_ONLY, INSTALL_FLAGS } from './ensure.mjs';
 import { restore, strip } from './package/manifest.mjs';
@@ -15,12 +15,10 @@ const hasTools = existsSync(join(root, 'node_modules/typescript-7'));
 const build = ['build', process.execPath, ['scripts/build.mjs', '--noCheck']];
 
 if (event === 'prepublishOnly') {
-  const { name, publishConfig } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   console.error(
-    'Do not publish a clone, because its `file:` aliases break installs from a registry. Follow "Releasing" in CONTRIBUTING.md.',
+    'Publish the tarball of `npm pack`, whose manifest lacks the fields of the workspace. Follow "Releasing" in CONTRIBUTING.md.',
   );
-  // A fork with its own name or registry may rely on the aliases, so it only gets the warning.
-  if (name === 'orchd' && !publishConfig?.registry) process.exit(1);
+  process.exit(1);
 } else if (event === 'postpack') {
   restore();
 } else if (event === 'prepack' || isForGitUrl) {

@@ -1,4 +1,4 @@
-// node scripts/set-version.mjs VERSION writes the version into every file that states it. `npm version` would miss the aliases and the ranges.
+// node scripts/set-version.mjs VERSION writes the version into every file that states it. `npm version` would miss the ranges between the packages.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { root } from './run.mjs';

@@ -33,12 +33,12 @@ jobs:
       - name: Pack
         run: |
           npm pkg set repository.url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          mkdir "$RUNNER_TEMP/tarballs"
-          npm pack --pack-destination "$RUNNER_TEMP/tarballs"
-          node scripts/registry-tarball.mjs "$RUNNER_TEMP"/tarballs/orchd-*.tgz "$RUNNER_TEMP/tarballs/registry"
+          node scripts/published-readme.mjs
+          mkdir "$RUNNER_TEMP/tarball"
+          npm pack --pack-destination "$RUNNER_TEMP/tarball"
 
       - uses: actions/upload-artifact@v6
-        with: { name: tarballs, path: '${{ runner.temp }}/tarballs', if-no-files-found: error }
+        with: { name: tarball, path: '${{ runner.temp }}/tarball', if-no-files-found: error }
 
   publish:
     needs: pack
@@ -49,7 +49,7 @@ jobs:
       - uses: actions/setup-node@v6
         with: { node-version: 24 }
       - uses: actions/download-artifact@v7
-        with: { name: tarballs, path: '${{ runner.temp }}/tarballs' }
+        with: { name: tarball, path: '${{ runner.temp }}/tarball' }
 
       - name: Publish, unless the version was published by hand
         env: { NPM_CONFIG_PROVENANCE: 'true' }
@@ -59,7 +59,7 @@ jobs:
           if [ "$(npm view "orchd@$version" version 2>/dev/null)" = "$version" ]; then
             echo "orchd@$version is already published."
           else
-            npm publish --access public --tag "$tag" "$RUNNER_TEMP/tarballs/registry/orchd-$version.tgz"
+            npm publish --access public --tag "$tag" "$RUNNER_TEMP/tarball/orchd-$version.tgz"
           fi
 
   branch:
@@ -71,11 +71,11 @@ jobs:
       - uses: actions/checkout@v6
         with: { fetch-depth: 0 }
       - uses: actions/download-artifact@v7
-        with: { name: tarballs, path: '${{ runner.temp }}/tarballs' }
+        with: { name: tarball, path: '${{ runner.temp }}/tarball' }
 
       - name: Add the package to the branch
         run: |
-          tar -xzf "$RUNNER_TEMP"/tarballs/orchd-*.tgz -C "$RUNNER_TEMP" package
+          tar -xzf "$RUNNER_TEMP"/tarball/orchd-*.tgz -C "$RUNNER_TEMP" package
           export GIT_INDEX_FILE="$RUNNER_TEMP/index"
           git --work-tree="$RUNNER_TEMP/package" add --all --force
           parent=$(git rev-parse --quiet --verify refs/remotes/origin/release || true)

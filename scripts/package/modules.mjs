@@ -8,7 +8,7 @@ import { root } from '../run.mjs';
 import { patch } from './patch.mjs';
 import { withoutInternalMembers } from './public-types.mjs';
 
-export const MODULES = ['storage', 'queue', 'health', 'api'];
+const MODULES = ['storage', 'queue', 'health', 'api'];
 const { exports: EXPORTS } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const OWN_PEERS = {
   './http': [],

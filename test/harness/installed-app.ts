@@ -39,11 +39,7 @@ export class InstalledApp {
     linkPackages(this.folder);
     for (const part of ['src', 'package.json', 'tsconfig.json'])
       cpSync(join(WORKSPACE, sources, part), join(this.folder, part), { recursive: true });
-    const files = await this.#unpack();
-    for (const [name, place] of Object.entries(this.manifest.optionalDependencies)) {
-      if (place.startsWith('file:')) symlinkSync(join(this.orchd, place.slice('file:'.length)), join(this.#modules, name));
-    }
-    return files;
+    return this.#unpack();
   }
 
   get manifest(): Manifest {

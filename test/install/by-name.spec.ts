@@ -122,18 +122,6 @@ describeWith([HISTORY], `a project with the tarball of ${LAST_RELEASE}`, () => {
     await sh(cwd, `${cli} add orchd@latest && ${cli} ${frozen}`);
     await expectWorking(cwd, cli);
   });
-
-  it('installs a rebuilt tarball with the remedy of the manual', async () => {
-    const cwd = writeProject(install.emptyFolder('rebuilt'));
-    // npm fails only if a further install has updated the links.
-    await sh(cwd, `cp '${tarball}' first.tgz && npm install ./first.tgz && npm install`);
-    const reinstall = 'npm install ./rebuilt.tgz';
-    await expect(sh(cwd, `gunzip <'${tarball}' | gzip -1 >rebuilt.tgz && ${reinstall}`)).rejects.toThrow(
-      "Cannot destructure property 'package'",
-    );
-    await sh(cwd, new Guide('operations/troubleshooting.md').section('npm cannot install orchd').quote(/Run\s+`(.+?)`/));
-    expect(await sh(cwd, `${reinstall} && node hello.mjs`)).toContain('Hello, Ada');
-  });
 });
 
 describe('after the first release', () => {
@@ -143,15 +131,6 @@ describe('after the first release', () => {
   });
 
   it('a plain npm publish is rejected', () => expect(sh(clone, 'npm publish')).rejects.toThrow('Follow "Releasing"'));
-
-  it('the published aliases provide the same classes', async () => {
-    await follow(VERSION, 'Publishing the aliases');
-    for (const { name, cli } of MANAGERS) {
-      const start = `node -p "require('@orchd/storage/memory') === require('orchd/storage/memory')"`;
-      const cwd = writeProject(install.emptyFolder(`${name}-aliases`), { scripts: { start } });
-      expect(await sh(cwd, `${cli} add orchd @orchd/storage @orchd/queue @orchd/health && ${cli} run start`)).toMatch(/^true$/m);
-    }
-  });
 
   it('the steps for a fix publish a patch, without the overrides of the workspace', async () => {
     await follow('90.0.1', 'Releasing the fix of a dependency');

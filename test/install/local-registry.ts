@@ -22,7 +22,7 @@ export async function startRegistry(home: string): Promise<LocalRegistry> {
     storage: 'storage',
     max_body_size: '50mb',
     uplinks: { outside: { url: (await run(home, 'npm', 'config', 'get', 'registry')).trim(), maxage: '1h' } },
-    packages: { orchd: own, '@orchd/*': own, '**': { access: '$all', proxy: 'outside' } },
+    packages: { orchd: own, '**': { access: '$all', proxy: 'outside' } },
   };
   writeFileSync(join(home, 'registry.yaml'), JSON.stringify(config));
   const port = await freePort();

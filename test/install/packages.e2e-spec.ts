@@ -128,10 +128,9 @@ describe('the package, installed from its tarball', () => {
     const program = `
       import { createRequire } from 'node:module';
       import { QueueService } from 'orchd/queue';
-      import { QueueService as older } from '@orchd/queue';
+      import { QueueService as fromRoot } from 'orchd';
       const require = createRequire(import.meta.url);
-      require('@orchd/queue/package.json');
-      const all = [older, require('orchd/queue').QueueService, require('@orchd/queue').QueueService];
+      const all = [fromRoot, require('orchd/queue').QueueService, require('orchd').QueueService];
       console.log(all.every((one) => one === QueueService), QueueService.name);`;
     expect(await app.run(['--input-type=module', '--eval', program])).toBe('true QueueService\n');
   });

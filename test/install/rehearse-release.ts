@@ -17,7 +17,7 @@ interface Workflow {
 
 export interface Release {
   readonly version: string;
-  /** The tarball of `npm pack`, which has the aliases. */
+  /** The tarball of `npm pack`. */
   readonly tarball: string;
   /** What the workflow printed. */
   readonly published: string;
@@ -74,7 +74,7 @@ export async function runWorkflow(
     // GitHub also runs each step with `bash -e`.
     published += (await run('bash', ['-e', '-c', script], { cwd, env: { ...env, ...github, ...variables }, maxBuffer: 1 << 26 })).stdout;
   }
-  return { version, tarball: join(temp, `tarballs/orchd-${version}.tgz`), published };
+  return { version, tarball: join(temp, `tarball/orchd-${version}.tgz`), published };
 }
 
 /** Creates the node_modules that `npm ci` would create. */

@@ -8,7 +8,7 @@ it('the locations of a failure are those in the handler, not in Node or in this 
   const stack = `TypeError: no
     at send (file:///app/dist/mail.js:3:9)
     at SendMail.handle (/app/dist/send-mail.handler.js:12:5)
-    at InlineRunner.run (file:///app/node_modules/@orchd/queue/dist/worker-pool/inline.runner.js:9:1)
+    at InlineRunner.run (file:///app/node_modules/orchd/dist/queue/worker-pool/inline.runner.js:9:1)
     at process.processTicksAndRejections (node:internal/process/task_queues:105:5)`;
   expect(stackFrames(thrownWith(stack))).toEqual([
     'at send (file:///app/dist/mail.js:3:9)',

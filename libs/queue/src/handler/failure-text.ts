@@ -17,7 +17,7 @@ const MAX_HEAD = 1000;
 /** The longest name, message or code of a saved error. */
 const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
-const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
+const OWN_FILES = /libs[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
 const RESPONSE_LINE = /\nResponse: [{[][^\n]*$/;
 
 /** For each error that was restored from a failed step or a sandbox, the response line of the original. */
