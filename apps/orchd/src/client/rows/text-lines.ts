@@ -15,7 +15,8 @@ const QUOTED_LENGTH = 60;
 /** Files that were concatenated have a byte order mark at the start of each part. */
 const BYTE_ORDER_MARK = /^\ufeff/;
 const NOT_TEXT =
-  'is not text. Save a spreadsheet as CSV, in UTF-8. For UTF-16 without a byte order mark, pass --encoding utf-16le or utf-16be';
+  'is not text, because it has a NUL character. Save a spreadsheet as CSV, in UTF-8. ' +
+  'For UTF-16 without a byte order mark, pass --encoding utf-16le or utf-16be';
 const NOT_DECODED =
   'has a character that cannot be decoded, or the replacement character U+FFFD. If the rest of the file is UTF-8, correct this line. ' +
   "Otherwise, pass the file's encoding. Excel's plain CSV needs --encoding windows-1252 in Western Europe and the Americas, " +
