@@ -95,8 +95,6 @@ export class QueueService {
   readonly backlogRefresh: BacklogRefresh;
   /** @internal `RemoteWorkers` adds its maintenance here, so that `untilEmpty` can run the schedules of a process without a pool. */
   readonly scheduleRunners = new Set<ScheduleRunner>();
-  /** The original `get`, which is kept because an application may replace it on the prototype. */
-  static readonly #ownGet: unknown = Reflect.get(this.prototype, 'get');
   readonly #log: NonNullable<QueueOptions['log']>;
   readonly #warnings: Warnings;
   readonly #jobs: JobFactory;
@@ -237,11 +235,6 @@ export class QueueService {
     if (job?.cleanUp) job = await withFailure(this.storage, job);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
     return job && progress ? { ...job, progress: { ...progress } } : job;
-  }
-
-  /** @internal Whether the application has replaced `get`, in which case the API must not read payloads directly from the storage. */
-  get overridesGet(): boolean {
-    return this.get !== QueueService.#ownGet;
   }
 
   /** @internal For the API, which must still list and delete a job whose key is missing. */

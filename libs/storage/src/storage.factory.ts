@@ -4,7 +4,6 @@ import { accessOptions, pemOf } from './adapters/redis/connection/access.js';
 import { parseRedisUrl, splitRedisUrl } from './adapters/redis/connection/redis-url.js';
 import { streamUrl } from './adapters/remote/stream-url.js';
 import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contract/index.js';
-import { upgradeAdapter } from './compat/older-adapters.js';
 import { encryptedStorage } from './encryption/encrypted-storage.js';
 import { watchForForgottenKeys } from './encryption/forgotten-keys.js';
 import { readVariable } from './settings/setting-text.js';
@@ -43,12 +42,13 @@ export async function createStorageFor(owner: string, settings: StorageSettings)
 
 async function createPlainStorage(owner: string, settings: StorageSettings): Promise<StorageAdapter> {
   const { adapter, lockWaitMs, force, clock, warn, onReplay, ...place } = settings;
-  if (adapter !== undefined) return upgradeAdapter(adapter);
+  // A custom adapter can extend its own copy of orchd, so it need not be an instance of this `StorageAdapter`.
+  if (adapter !== undefined) return adapter;
   const resolved = resolveStorageSettings(place, process.env, owner);
   const storage = await createAdapter(resolved, settings);
   // Tests select `memory`, and the service of a `remote` storage can be using any of the other locations.
   if (warn !== undefined && resolved.storage !== 'memory' && resolved.storage !== 'remote')
-    whileOpen().set(storage, () => warnAboutStrandedJobs(settings, resolved, locateStorage));
+    whileOpen.set(storage, () => warnAboutStrandedJobs(settings, resolved, locateStorage));
   return storage;
 }
 

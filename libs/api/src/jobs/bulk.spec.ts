@@ -97,21 +97,9 @@ it('parses no payload above 1 MiB for an excerpt, and stops reading after 16 MiB
   expect(read).toHaveBeenCalledTimes(20);
 });
 
-it.each(['instance', 'prototype'])("takes an excerpt from an application's own get on the %s, which may hide a payload", async (owner) => {
-  await queue.enqueue({ type: 'pay', id: 'p', payload: 'private' });
-  const original = queue.get.bind(queue);
-  const spy = jest.spyOn(owner === 'instance' ? queue : QueueService.prototype, 'get');
-  spy.mockImplementation(async (id) => ({ ...(await original(id))!, payload: 'hidden' }));
-  const { jobs } = await get<JobPageDto>('/jobs?type=pay&excerpt=true');
-  spy.mockRestore();
-  expect(jobs).toMatchObject([{ excerpt: '"hidden"' }]);
-});
-
 it('does not count results against the payloads of a page', async () => {
   const storage = { capabilities: {}, get: async () => ({ payload: '1', result: 'x'.repeat(4_000_000) }) } as unknown as StorageAdapter;
-  expect(await readExcerpts(queue, storage, Array<{ id: string }>(10).fill({ id: 'a' }), (payload) => payload)).toEqual(
-    Array(10).fill('1'),
-  );
+  expect(await readExcerpts(storage, Array<{ id: string }>(10).fill({ id: 'a' }), (payload) => payload)).toEqual(Array(10).fill('1'));
 });
 
 it('reports a payload whose key is missing even after 16 MiB, because operators rely on that before they remove a key', async () => {
@@ -119,7 +107,7 @@ it('reports a payload whose key is missing even after 16 MiB, because operators 
   const payloads = [...Array<string>(10).fill(JSON.stringify('x'.repeat(2_000_000))), `enc1:12345678:${'x'.repeat(2_000_000)}`];
   await storage.enqueue(payloads.map((payload, i) => ({ queue: 'default', type: 'big', id: `b${10 + i}`, payload })));
   const withKeys = { capabilities: { encryptionKeyIds: ['87654321'] }, get: storage.get.bind(storage) } as unknown as StorageAdapter;
-  const excerpts = await readExcerpts(queue, withKeys, (await queue.list({ type: 'big', brief: true })).jobs, (payload) => payload);
+  const excerpts = await readExcerpts(withKeys, (await queue.list({ type: 'big', brief: true })).jobs, (payload) => payload);
   expect(excerpts.slice(-2)).toEqual(['(a large payload)', '"[cannot be decrypted]"']);
 });
 

@@ -1,4 +1,3 @@
-import type { QueueService } from '@orchd/queue';
 import type { StorageAdapter } from '@orchd/storage/core';
 import { isEncrypted, UNDECRYPTABLE } from '@orchd/storage/internal';
 import { stepSummary } from '../display/index.js';
@@ -11,7 +10,6 @@ const NOT_READ = '(not read after 16 MiB of payloads: open the job, or list fewe
 
 /** Resolves with the masked start of each job's payload. Large payloads are not parsed, because that could exhaust the heap. */
 export async function readExcerpts(
-  queue: QueueService,
   storage: StorageAdapter,
   jobs: readonly { id: string }[],
   mask: (payload: unknown) => unknown,
@@ -28,7 +26,7 @@ export async function readExcerpts(
     if (isEncrypted(payload)) return JSON.stringify(UNDECRYPTABLE);
     if (isTooLarge) return TOO_LARGE;
     if (isFull) return NOT_READ;
-    const value = queue.overridesGet ? (await queue.getWithPlaceholders(id))?.payload : parsed(payload);
+    const value = parsed(payload);
     return value == null ? undefined : stepSummary({ kind: 'step', value: mask(value) }, EXCERPT_LENGTH);
   };
   while (excerpts.length < jobs.length) {

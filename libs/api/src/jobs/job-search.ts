@@ -41,7 +41,7 @@ export async function findJobs(
   });
   const waits = await reasons.of([...jobs, ...exact]);
   const toRows = async (found: readonly Job[]): Promise<ListedJobDto[]> => {
-    const excerpts = query.excerpt === 'true' ? await readExcerpts(queue, storage, found, mask) : [];
+    const excerpts = query.excerpt === 'true' ? await readExcerpts(storage, found, mask) : [];
     return found.map((job, i) => ({ ...toListedJobDto(job), excerpt: excerpts[i], waiting: waits.get(job.id) }));
   };
   return {

@@ -1,6 +1,7 @@
 import type {
   CheckedJob,
   ClaimRequest,
+  Clock,
   EnqueueOutcome,
   JobError,
   JobRecord,
@@ -13,6 +14,7 @@ import type {
   SignalWait,
   StorageCapabilities,
 } from '@orchd/storage/core';
+import { systemClock } from '@orchd/storage/core';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { parseStored, type Job } from '../job/job.js';
 
@@ -34,10 +36,12 @@ export class WatchedStorage extends MemoryStorageAdapter {
   readonly enqueued: EnqueuedJob[] = [];
   /** @internal Called once, for the first `runAt` that seems to come from `Date.now()` and has therefore passed too early. */
   onMixedClocks: (() => void) | undefined;
+  readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
   constructor(...args: ConstructorParameters<typeof MemoryStorageAdapter>) {
     super(...args);
+    this.#clock = args[0]?.clock ?? systemClock;
     this.capabilities = { ...(this as MemoryStorageAdapter).capabilities, transactions: true };
   }
 
@@ -52,7 +56,7 @@ export class WatchedStorage extends MemoryStorageAdapter {
   }
 
   protected override doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
-    const now = this.now().wall;
+    const now = this.#clock.wallMs();
     for (const { runAt } of jobs) this.#checkClockOf(runAt);
     const recording = super.doEnqueue(jobs).then((outcomes) => {
       for (const [index, job] of jobs.entries()) if (outcomes[index]!.created) this.enqueued.push(toEnqueuedJob(job, now));
@@ -113,7 +117,7 @@ export class WatchedStorage extends MemoryStorageAdapter {
   /** A past time that is nearer to the manual clock than to the real one is deliberate. */
   #checkClockOf(runAt: number | null | undefined): void {
     const aheadMs = (runAt ?? 0) - Date.now();
-    if (aheadMs <= 0 || aheadMs >= this.now().wall - runAt!) return;
+    if (aheadMs <= 0 || aheadMs >= this.#clock.wallMs() - runAt!) return;
     this.onMixedClocks?.();
     this.onMixedClocks = undefined;
   }

@@ -1,8 +1,7 @@
 import { processWide } from './process-wide.js';
 
-it('shares the first value, or that of a copy of 0.13.0 even if that copy loads later', () => {
-  const [first, second] = [processWide('test', 'first'), processWide('test', 'second')];
-  expect([first(), second()]).toEqual(['first', 'first']);
-  Reflect.set(globalThis, Symbol.for('orchd.test'), 'old');
-  expect([first(), second()]).toEqual(['old', 'old']);
+it('returns the first value to every later caller', () => {
+  const first = new Map();
+  expect(processWide('test', first)).toBe(first);
+  expect(processWide('test', new Map())).toBe(first);
 });

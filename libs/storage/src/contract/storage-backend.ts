@@ -42,6 +42,9 @@ export abstract class StorageBackend {
   #closing: Promise<void> | null = null;
   #stopWork: (() => Promise<void>) | undefined;
   readonly #listeners = new Set<(event: StorageEvent) => void>();
+  /** These serve an adapter without the `records` or `broadcasts` capability. */
+  readonly #localRecords = new RecordTable(systemClock);
+  readonly #broadcastListeners = new BroadcastListeners();
 
   /**
    * Resolves when jobs can be enqueued and claimed, and keeps the process alive until then. Calling it again has no effect. Rejects with
@@ -221,22 +224,22 @@ export abstract class StorageBackend {
 
   /** Override this for the `records` capability. An empty `prefix` or `after` means that there is none. */
   protected async doListRecords(kind: string, query: Required<RecordQuery>): Promise<SharedRecord[]> {
-    return inProcess(this).records.list(kind, query);
+    return this.#localRecords.list(kind, query);
   }
 
   /** Override this for the `records` capability. */
   protected async doChangeRecord(change: RecordChange): Promise<boolean> {
-    return inProcess(this).records.change(change);
+    return this.#localRecords.change(change);
   }
 
   /** A shared adapter overrides this for the `broadcasts` capability. */
   protected async doBroadcast(channel: string, text: string): Promise<void> {
-    inProcess(this).listeners.deliver(channel, text);
+    this.#broadcastListeners.deliver(channel, text);
   }
 
   /** A shared adapter overrides this for the `broadcasts` capability. */
   protected async doOnBroadcast(channel: string, listener: BroadcastListener): Promise<() => void> {
-    return inProcess(this).listeners.add(channel, listener);
+    return this.#broadcastListeners.add(channel, listener);
   }
 
   // Level 3, composition: optional (R17-R26, R36-R39). Most defaults reject the call.
@@ -356,7 +359,7 @@ export abstract class StorageBackend {
       await Promise.resolve();
       await this.doOpen();
       this.#state = 'open';
-      this.#stopWork = whileOpen().get(this)?.();
+      this.#stopWork = whileOpen.get(this)?.();
     } catch (error) {
       this.#state = 'closed';
       this.#opening = null;
@@ -378,18 +381,6 @@ export abstract class StorageBackend {
       this.#closing = null;
     }
   }
-}
-
-interface InProcess {
-  readonly records: RecordTable;
-  readonly listeners: BroadcastListeners;
-}
-
-/** This is not a private field, because `upgradeAdapter` copies the default methods to adapters that extend an older class. */
-const IN_PROCESS = Symbol('in process');
-
-function inProcess(adapter: StorageBackend & { [IN_PROCESS]?: InProcess }): InProcess {
-  return (adapter[IN_PROCESS] ??= { records: new RecordTable(systemClock), listeners: new BroadcastListeners() });
 }
 
 function notOpen(state: StorageState): OrchdError {

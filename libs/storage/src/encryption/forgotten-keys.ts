@@ -16,17 +16,17 @@ const exempt = processWide('checkedForKeys', new WeakSet<StorageAdapter>());
 
 /** Without a key setting, warns shortly after the storage has opened if a process has ever encrypted it. */
 export function watchForForgottenKeys(storage: StorageAdapter, hasSetting: boolean, warn: StorageSettings['warn']): void {
-  if (hasSetting) exempt().add(storage);
+  if (hasSetting) exempt.add(storage);
   if (hasSetting || warn === undefined) return;
 
   const check = async (): Promise<void> => {
     // The keys of a `remote` storage belong to its service. During an outage, a waiting read would keep the process alive.
-    if (exempt().has(storage) || ['memory', 'remote'].includes(storage.capabilities.kind) || !storage.health().writable) return;
-    exempt().add(storage);
+    if (exempt.has(storage) || ['memory', 'remote'].includes(storage.capabilities.kind) || !storage.health().writable) return;
+    exempt.add(storage);
     if ((await storage.listRecords(KEY_RECORDS)).some(({ name }) => name === SINCE)) warn(WARNING, {});
   };
-  const startOtherWork = whileOpen().get(storage);
-  whileOpen().set(storage, () => {
+  const startOtherWork = whileOpen.get(storage);
+  whileOpen.set(storage, () => {
     const stopOtherWork = startOtherWork?.();
     const timer = setTimeout(() => void check().catch(() => undefined), DELAY_MS).unref();
     return async () => {

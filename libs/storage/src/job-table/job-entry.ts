@@ -171,11 +171,6 @@ export class JobEntry {
     return this.options.backoff;
   }
 
-  /** @deprecated The name of `options` in 0.1.0, for overrides of the deprecated hooks. */
-  get terms(): JobOptions {
-    return this.options;
-  }
-
   get waitsFor(): WaitReason | undefined {
     if (this.state !== 'delayed') return undefined;
     if (this.timer === null) return 'group';

@@ -17,7 +17,7 @@ export interface EnqueuerOptions {
   /** Runs the table's reconciler and appends its events. */
   readonly reconcile: () => void;
   /** Called when new jobs are durable and in the table. */
-  readonly onInserted: (entries: readonly JobEntry[], receipt: WriteReceipt) => void;
+  readonly onInserted: () => void;
   /** Resolves with the result once everything appended so far is durable. */
   readonly whenDurable: <T>(result: T) => Promise<T>;
 }
@@ -115,7 +115,7 @@ export class LocalEnqueuer {
         reconcile();
         const answer = result();
         for (const follower of followers) follower.retry();
-        onInserted(fresh, receipt);
+        onInserted();
         return answer;
       },
       (error: unknown) => {

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8';
-import { BroadcastListeners, LIMITS, OrchdError, systemClock } from '../contract/index.js';
+import { BroadcastListeners, LIMITS, OrchdError, StorageAdapter, systemClock } from '../contract/index.js';
 import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome, ExtendOutcome } from '../contract/index.js';
 import type { ExtendRequest, ImportOutcome, JobCounts, JobError, JobExport, JobExporter, JobImporter } from '../contract/index.js';
 import type { JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJob, NackDisposition } from '../contract/index.js';
@@ -8,7 +8,6 @@ import type { SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord, SharedR
 import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, PendingJobs, SignalWait } from '../contract/index.js';
 import type { StorageCapabilities, StorageHealth, StoredSignal, Transaction, StorageExport } from '../contract/index.js';
 import { exportJobs, JobTable, type Now, type SettleEvent } from '../job-table/index.js';
-import { DeprecatedHooks } from '../compat/deprecated-hooks.js';
 import { LocalEnqueuer } from './enqueuer.js';
 import { JobReader } from './job-reader.js';
 import type { Journal, WriteReceipt } from './journal.js';
@@ -39,7 +38,7 @@ interface Settled extends Pick<WriteReceipt, 'durable'> {
 }
 
 /** A storage that belongs to a single process. JobTable makes the decisions, and the journal stores the resulting events. */
-export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter, JobImporter {
+export class LocalStorageAdapter extends StorageAdapter implements JobExporter, JobImporter {
   readonly capabilities: StorageCapabilities;
   readonly #journal: Journal;
   readonly #clock: Clock;
@@ -58,14 +57,13 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   #suspension!: SuspensionMeter;
   /** Null until the journal is open. */
   #monoOffset: number | null = null;
-  #prunesFromMs = -Infinity;
 
   constructor(journal: Journal, options: LocalStorageOptions) {
-    super(journal, options.clock ?? systemClock, options.random ?? Math.random);
+    super();
     this.capabilities = journal.capabilities;
-    this.#journal = DeprecatedHooks.hookedJournal(this);
-    this.#clock = this.clock;
-    this.#random = this.random;
+    this.#journal = journal;
+    this.#clock = options.clock ?? systemClock;
+    this.#random = options.random ?? Math.random;
     this.#maxMemoryBytes = options.maxMemoryBytes ?? getHeapStatistics().heap_size_limit / 3;
     this.#watchesProcesses = options.watchesProcesses;
   }
@@ -79,7 +77,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     if (this.lifecycle !== 'open') throw new OrchdError('not_open', `the storage is ${this.lifecycle}`);
     // A lease cannot be moved.
     for (const lease of this.#leases.all()) this.#settle(lease, (now) => this.#table.requeue(lease, 'lease_expired', now));
-    return exportJobs(this.#table.jobs, this.now());
+    return exportJobs(this.#table.jobs, this.#now());
   }
 
   protected override async doExportAll(): Promise<StorageExport> {
@@ -89,11 +87,6 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   /** @internal Returns the leases that other processes hold. */
   storedLeases(): StoredLease[] {
     return this.#leases.all();
-  }
-
-  /** @internal Makes `prune` delete nothing for this long. orchd does not call it, but it is part of the released types. */
-  postponePruning(ms: number): void {
-    this.#prunesFromMs = this.#clock.monoMs() + ms;
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
@@ -109,7 +102,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
 
   protected override async doOpen(): Promise<void> {
     const table = new JobTable({ random: this.#random });
-    const shared = { table, journal: this.#journal, now: () => this.now(), reconcile: () => this.#reconcile() };
+    const shared = { table, journal: this.#journal, now: () => this.#now(), reconcile: () => this.#reconcile() };
     this.#table = table;
     this.#reader = new JobReader(table, this.#journal, this.#clock);
     this.#listeners = new BroadcastListeners();
@@ -127,29 +120,27 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
       ...shared,
       maxMemoryBytes: this.#maxMemoryBytes,
       whenDurable,
-      onInserted: (entries, receipt) => {
-        this.onShown(entries, receipt);
-        this.wake();
-      },
+      onInserted: () => this.#wake(),
     });
     this.#operator = new Operator({
       ...shared,
       whenDurable,
       makeRoom: (bytes) => this.#enqueuer.makeRoom(bytes),
-      wake: () => this.wake(),
+      wake: () => this.#wake(),
       emit: (event) => this.emit(event),
     });
     this.#monoOffset = null;
     await this.#journal.open(table, {
-      preamble: () => table.jobs.preamble(this.now().mono),
+      preamble: () => table.jobs.preamble(this.#now().mono),
       isClosing: () => this.isClosing,
-      onSpace: () => this.wake(),
+      onSpace: () => this.#wake(),
       onFailure: (error) => this.emit({ type: 'failed', error }),
     });
     this.#records = new LocalRecords(this.#journal, this.#clock);
     table.onLostJobDied = (job) => void this.postDeathNotices([job]);
-    this.continueClock(table.jobs.latestMono);
-    for (const event of table.endReplay(this.now())) this.#journal.append(event);
+    this.#suspension = new SuspensionMeter();
+    this.#monoOffset = table.jobs.latestMono - this.#clock.monoMs();
+    for (const event of table.endReplay(this.#now())) this.#journal.append(event);
     if (table.counts().active > 0) for (const entry of table.jobs.all()) if (entry.state === 'active') this.#leases.start(entry);
     if (!this.#watchesProcesses?.()) this.#reap(this.#leases.all().filter(({ holder: [, leaseMs] }) => leaseMs === 0));
   }
@@ -159,15 +150,14 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     this.#claims.close();
     this.#records.close();
     if (this.#journal.capabilities.persistent && this.#journal.accepts('settle')) {
-      this.keepLastWords();
-      this.#journal.append(this.#table.jobs.clock(this.now().mono));
+      this.#journal.append(this.#table.jobs.clock(this.#now().mono));
     }
     return this.#journal.close();
   }
 
   protected override doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
     this.#journal.assertAccepts('enqueue');
-    return this.#enqueuer.enqueue(jobs, this.now());
+    return this.#enqueuer.enqueue(jobs, this.#now());
   }
 
   protected override async doReadyDueJobs(): Promise<void> {
@@ -231,10 +221,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     const { jobs } = this.#table;
     const entry = jobs.get(lease.id)!;
     if (claimedWithRate) this.#claims.refund(entry);
-    const event = jobs.states.groups.refund(entry, this.now());
+    const event = jobs.states.groups.refund(entry, this.#now());
     if (event !== null) this.#journal.append(event);
     this.#reconcile();
-    this.wake();
+    this.#wake();
   }
 
   protected override async doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
@@ -278,7 +268,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override async doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
-    return this.#table.jobs.states.groups.list(queue, limit, key, this.now());
+    return this.#table.jobs.states.groups.list(queue, limit, key, this.#now());
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -294,11 +284,11 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override async doQueues(): Promise<QueueCounts[]> {
-    return this.#table.queues(this.now());
+    return this.#table.queues(this.#now());
   }
 
   protected override async doIsPaused(queue: string): Promise<boolean> {
-    return this.#table.jobs.pauses.restMs(queue, this.now()) > 0;
+    return this.#table.jobs.pauses.restMs(queue, this.#now()) > 0;
   }
 
   protected override async doQueueStates(): Promise<QueueStates> {
@@ -310,7 +300,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override async doPendingJobs(withinMs: number): Promise<PendingJobs> {
-    return this.#table.jobs.states.pending(this.now(), withinMs);
+    return this.#table.jobs.states.pending(this.#now(), withinMs);
   }
 
   protected override doCancel(id: string, force?: boolean, dead?: boolean, states?: readonly JobState[]): Promise<JobRecord> {
@@ -338,7 +328,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
-    return this.#clock.monoMs() < this.#prunesFromMs ? Promise.resolve(0) : this.#operator.prune(policy);
+    return this.#operator.prune(policy);
   }
 
   protected override doPause(queue: string, paused: boolean): Promise<void> {
@@ -377,7 +367,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#listeners.add(channel, listener);
   }
 
-  protected override now(): Now {
+  #now(): Now {
     const mono = this.#clock.monoMs();
     const wall = this.#clock.wallMs();
     if (this.#monoOffset === null) return { wall, mono: this.#table?.jobs.latestMono ?? 0 };
@@ -385,13 +375,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return { wall, mono: mono + this.#monoOffset };
   }
 
-  protected override continueClock(latestMono: number): void {
-    this.#suspension = new SuspensionMeter();
-    this.#monoOffset = latestMono - this.#clock.monoMs();
-  }
-
-  protected override wake(): void {
-    this.#claims?.wake();
+  #wake(): void {
+    this.#claims.wake();
   }
 
   /** Returns the receipt of the last event, or null if there was none. If the journal has closed or failed, the next `open` reconciles. */
@@ -399,8 +384,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     const { reconciler } = this.#table;
     if (!reconciler.hasWork || !this.#journal.accepts('settle')) return null;
     let receipt: WriteReceipt | null = null;
-    for (const event of reconciler.run(this.now())) receipt = this.#journal.append(event);
-    if (receipt !== null) this.wake();
+    for (const event of reconciler.run(this.#now())) receipt = this.#journal.append(event);
+    if (receipt !== null) this.#wake();
     return receipt;
   }
 
@@ -412,7 +397,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
 
   #settle(lease: Lease, decide: (now: Now) => SettleEvent | null): Settled {
     this.#journal.assertAccepts('settle');
-    const event = decide(this.now());
+    const event = decide(this.#now());
     if (event === null) {
       const durable = (): Promise<void> => this.#journal.flushed() ?? Promise.resolve();
       return { durable, handedBack: durable };
@@ -422,7 +407,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     const receipt = this.#reconcile() ?? appended;
     this.#enqueuer.shrinkTo();
     this.#claims.onSettled();
-    if (event.to === 'ready') this.wake();
+    if (event.to === 'ready') this.#wake();
     else if (event.to === 'delayed') this.#claims.wakeWhenDue();
     else this.emit({ type: 'ended', id: lease.id });
     if (wasStored && event.verb !== 'ack') return { durable: () => receipt.durable(), handedBack: () => receipt.written() };

@@ -1,5 +1,4 @@
-import { StorageAdapter, type JobPage, type ListQuery, type StorageHealth } from '../contract/index.js';
-import { listInStates } from '../contract/newer-options.js';
+import { StorageAdapter, type StorageHealth } from '../contract/index.js';
 import { CALLS, type CallName } from './protocol.js';
 
 /** An adapter that passes every call of the contract to another storage, which validates it. It has no `do...` methods for the calls. */
@@ -24,16 +23,11 @@ export abstract class ForwardingAdapter extends StorageAdapter {
 
   static {
     for (const name of Object.keys(CALLS) as CallName[]) {
-      if (Object.hasOwn(this.prototype, name)) continue;
       const value = function (this: ForwardingAdapter, ...args: unknown[]): Promise<unknown> {
         return this.call(() => this.forward(name, args));
       };
       Object.defineProperty(this.prototype, name, { value, writable: true, configurable: true });
     }
-  }
-
-  override list(query: ListQuery = {}): Promise<JobPage> {
-    return this.call(() => listInStates(this.capabilities, query, () => this.forward('list', [query]) as Promise<JobPage>));
   }
 
   protected abstract forward(name: CallName, args: readonly unknown[]): Promise<unknown>;

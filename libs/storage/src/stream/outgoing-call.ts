@@ -4,7 +4,6 @@ import { checkTransaction } from '../contract/arguments.js';
 import { InvalidArgumentError } from '../contract/index.js';
 import type { EnqueueOptions, NewJob, SignalOptions, StorageCapabilities, TransactionOption } from '../contract/index.js';
 import { checkEnqueue } from '../contract/new-job.js';
-import { newerOption, type NewerOption } from '../contract/newer-options.js';
 import { GENERATED_KEY_PREFIX } from '../contract/signals.js';
 import { CALLS, MAX_LINE_BYTES, type CallName } from './protocol.js';
 
@@ -19,17 +18,14 @@ export interface OutgoingCall {
   readonly isRepeatable: boolean;
   /** The ids that were generated for an enqueue. */
   readonly newIds?: readonly string[];
-  /** The call must not be sent to a server that would ignore this option. */
-  readonly option: NewerOption | undefined;
 }
 
 /** Throws `invalid_argument` for a call that cannot be sent. The server validates everything else. */
 export function outgoingCall(capabilities: StorageCapabilities, name: CallName, args: readonly unknown[]): OutgoingCall {
   for (const argument of args) checkTransaction(capabilities, (argument as TransactionOption | null)?.transaction);
-  const option = newerOption(name, args);
   if (name !== 'enqueue') {
     const values = (name === 'signal' ? withSignalKey(args) : args).map((value) => plain(value, 0));
-    return { name, args: encode(values), isRepeatable: !CALLS[name].once, option };
+    return { name, args: encode(values), isRepeatable: !CALLS[name].once };
   }
 
   const [jobs, { lease } = {}] = args as [readonly NewJob[], EnqueueOptions?];
@@ -45,7 +41,7 @@ export function outgoingCall(capabilities: StorageCapabilities, name: CallName, 
   const isRepeatable = !jobs.some(
     ({ unique, removeOnDone, removeOnDead }) => unique !== undefined || removeOnDone === true || removeOnDead === true,
   );
-  return { name, args: encode([withIds, lease && { lease: plain(lease, 0) }]), isRepeatable, newIds, option };
+  return { name, args: encode([withIds, lease && { lease: plain(lease, 0) }]), isRepeatable, newIds };
 }
 
 /** A signal with a key is stored only once, however often it is sent (R37). */

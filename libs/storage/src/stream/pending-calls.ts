@@ -1,4 +1,4 @@
-import { InvalidArgumentError, OrchdError } from '../contract/index.js';
+import { OrchdError } from '../contract/index.js';
 import type { Message } from './channel.js';
 import type { Connection } from './connection.js';
 import type { OutgoingCall } from './outgoing-call.js';
@@ -134,12 +134,7 @@ export class PendingCalls {
 
   #send(number: number, pending: Pending): void {
     if (this.#connection === null) return;
-    const { name, option } = pending.call;
-    // Each attempt is checked, because the next server can be older than the last one.
-    if (option !== undefined && !this.#connection.hello.capabilities[option.capability]) {
-      const error = new InvalidArgumentError(option.field, "is not supported by the server's storage, or the server is an older version");
-      return pending.isInDoubt ? this.#fail(number, error) : this.#remove(number).reject(error);
-    }
+    const { name } = pending.call;
     if (name === 'enqueue' && !pending.isInDoubt) pending.sentAt = this.#connection.serverTimeMs;
     this.#connection.channel.send(`[${number},"${name}",${argumentsOf(pending)}]`);
     pending.isSent = true;

@@ -20,18 +20,3 @@ describe('MemoryStorageAdapter, reopened', () => {
     await adapter.close();
   });
 });
-
-it('prunes nothing until the time given to postponePruning has passed', async () => {
-  const clock = new ManualClock();
-  const adapter = new MemoryStorageAdapter({ clock });
-  const policy = { keepFinishedMs: 1, keepFinished: 0, keepDeadMs: 0 };
-  await adapter.open();
-  const [job] = await adapter.enqueue([{ queue: 'default', type: 'any', payload: '{}' }]);
-  await adapter.cancel(job!.id);
-  adapter.postponePruning(1000);
-  clock.advance(999);
-  assert.equal(await adapter.prune(policy), 0);
-  clock.advance(1);
-  assert.equal(await adapter.prune(policy), 1);
-  await adapter.close();
-});

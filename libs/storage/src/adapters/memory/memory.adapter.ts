@@ -23,26 +23,4 @@ export class MemoryStorageAdapter extends LocalStorageAdapter {
   constructor(options: LocalStorageOptions = {}) {
     super(NO_JOURNAL, options);
   }
-
-  // In 0.1.0 these hooks had narrower signatures here than on the WAL adapter, and overrides rely on that.
-
-  /** @deprecated Override `doEnqueue` or another `do...` method instead. */
-  protected override assertTakes(): void {
-    // Memory accepts every write.
-  }
-
-  /** @deprecated Override the `do...` methods instead. */
-  protected override keep(): WriteReceipt {
-    return RECEIPT;
-  }
-
-  /** @deprecated Override `doEnqueue` instead. */
-  protected override keepJobs(): WriteReceipt {
-    return RECEIPT;
-  }
-
-  /** @deprecated Override `doGet` instead. */
-  protected override barrier(): null {
-    return null;
-  }
 }

@@ -36,7 +36,7 @@ const openDirectories = processWide('sharedDirectories', new Map<object, string>
  * clients. When the owner stops or dies, one of them takes over while calls wait. `lockWaitMs` defaults to `Infinity`.
  */
 export class SharedDirectoryAdapter extends ForwardingAdapter {
-  /** They follow the current owner, which can be an older version. */
+  /** They follow the current owner, which can be another version. */
   capabilities: StorageCapabilities;
   readonly #options: SharedDirectoryOptions;
   /** It is open only in the owner. */
@@ -100,7 +100,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   }
 
   async #leave(): Promise<void> {
-    openDirectories().delete(this);
+    openDirectories.delete(this);
     clearInterval(this.#restoreTimer);
     try {
       // Closing the WAL interrupts a replay that the client is waiting for.
@@ -122,13 +122,13 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   /** A second queue in one process works, but it usually means that a reload has left the workers of the old code running. */
   #registerDirectory(): void {
     const { dir, warn } = this.#options;
-    if ([...openDirectories().values()].includes(resolve(dir))) {
+    if ([...openDirectories.values()].includes(resolve(dir))) {
       warn?.(
         'the data directory is already open in this process, and the workers of the earlier queue keep running jobs until it is closed. If a development server reloaded your code, see docs/getting-started/bundlers.md',
         { dir },
       );
     }
-    openDirectories().set(this, resolve(dir));
+    openDirectories.set(this, resolve(dir));
   }
 
   /** The owner connects to this socket to learn when this process dies. Without sockets, the process can only wait for the lock. */
