@@ -123,11 +123,11 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     const jobs = new JobClient(service);
     await jobs.reached(await jobs.accepted({ work_ms: 1 }), 'done');
     const real = await get<ActivityDto>(service, '/activity?range=week');
-    for (const means of [real.mean_ms, real.types![0]!.mean_ms_by_period]) expect(means).toContainEqual(expect.any(Number));
+    for (const means of [real.mean_ms, real.types[0]!.mean_ms_by_period]) expect(means).toContainEqual(expect.any(Number));
     const series = (rest: number | null, ...first: (number | null)[]) => real.done.map((_, period) => first[period] ?? rest);
     const old = { ...real, known: real.done.map(() => true), died: series(0, 17, 23), p50_ms: series(null, 5000, 5000, 5000) };
     const { page, complaints } = await open(`${service.url}/dashboard#/overview?range=week`);
-    const showMeans = async (means?: (number | null)[]) => {
+    const showMeans = async (means: (number | null)[]) => {
       await page.route(/\/activity/, (route) => route.fulfill({ json: { ...old, mean_ms: means } }));
       await page.reload();
     };
@@ -143,7 +143,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await showMeans(series(0));
     await chart(/mean\s+0\ss/);
     expect(await page.locator('.charts').innerHTML()).not.toContain('NaN');
-    await showMeans();
+    await showMeans(series(null));
     await chart(/median\s+≤\s5\ss/);
     expect(complaints).toEqual([]);
   });

@@ -81,22 +81,6 @@ describeWith([CHROMIUM], 'declared schedules on the dashboard', () => {
     expect(await delayed()).not.toContain(RUN);
   });
 
-  it.each([
-    ['fails if there is a run to keep', '', 'then failed'],
-    ['continues otherwise', '&text=job-', 'Cancelled 55 jobs'],
-  ])('a step that reaches a process without keep_scheduled %s', async (_title, filter, outcome) => {
-    await addJobs(55);
-    const page = await open(`jobs?state=delayed${filter}`);
-    await page.route(/keep_scheduled/, (route, request) =>
-      request.method() === 'POST'
-        ? route.fulfill({ status: 400, json: { code: 'invalid_argument', message: 'reworded', fields: { keep_scheduled: 'is unknown' } } })
-        : route.continue(),
-    );
-    await cancelAll(page, 55);
-    await page.getByText(outcome).waitFor();
-    expect(await delayed()).toContain(RUN);
-  });
-
   it('pauses and resumes a schedule', async () => {
     const page = await open('schedules');
     await page.getByRole('button', { name: `Pause ${NAME}` }).click();

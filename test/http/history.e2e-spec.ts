@@ -31,7 +31,7 @@ async function work({ url }: ServiceProcess): Promise<void> {
 async function expectHistory(service: ServiceProcess): Promise<void> {
   for (const range of ['day', 'week']) {
     const { done, starts } = (await (await activity(service, `range=${range}&type=mail`)).json()) as ActivityDto;
-    expect([done, starts!].map((series) => series.reduce((a, b) => a + b))).toEqual([6, 1]);
+    expect([done, starts].map((series) => series.reduce((a, b) => a + b))).toEqual([6, 1]);
   }
 }
 

@@ -79,7 +79,7 @@ function itWorksInBothDirections(newPlace: () => StorageSettings): void {
       const { caller, worker } = await start();
       const { id } = await caller.enqueue({ type: 'removed', payload: 3, delayMs: WEEK });
       let isAnnounced = false;
-      await worker.internals.storage.onBroadcast('watch', (text) => (isAnnounced ||= text.includes('"add"')));
+      await worker.internals.storage.onBroadcast('job-waits', (text) => (isAnnounced ||= / [@#]/.test(text)));
       const events: unknown[] = [];
       await caller.watch(target === 'job' ? { id } : { queue: 'default' }, (event) => {
         events.push(event.kind === 'state' ? event.state : event.kind);

@@ -37,10 +37,9 @@ it('formats timestamps relative to now', () => {
   ]);
 });
 
-it('keeps every filter in the URL, and supports links that predate views', () => {
+it('keeps every filter in the URL', () => {
   const address = { view: 'jobs', state: 'dead', text: 'a&b=#é …', meta: ['a:1', 'b:&'], job: 'x:1' } as const;
   expect(readAddress(linkTo(address))).toEqual(address);
-  expect(readAddress('#state=dead&queue=mail')).toEqual({ view: 'jobs', state: 'dead', queue: 'mail' });
   expect(readAddress('')).toEqual({ view: 'overview' });
   expect(listWith({ ...address, cursor: 'y' }, { state: 'done' })).toBe(
     linkTo({ view: 'jobs', state: 'done', text: address.text, meta: address.meta }),
@@ -55,6 +54,8 @@ const group = (change: Partial<ErrorGroupDto>): ErrorGroupDto => {
     type: 'mail.send',
     jobs: 50,
     last_hour: 50,
+    last_day: 50,
+    earliest_at: NOW - 10 * MIN,
     first_at: NOW - 10 * MIN,
     last_at: NOW,
     ...change,
@@ -79,7 +80,7 @@ const facts = (change: {
     active: [],
     queues,
     stats,
-    errors: { errors, last_hour: 0, looked_at: 0, has_more: false },
+    errors: { errors, last_hour: 0, looked_at: 0, has_more: false, endings: { done: 0, died: 0, discarded: 0, undone: 0, expired: 0 } },
   };
 };
 
@@ -209,9 +210,12 @@ it.each([
     'Last 24 hours: 1,200 done, 7 died (3 discarded on purpose), 4 failed and undone, 2 expired.',
   ],
   [{ done: 5, died: 0, discarded: 0, undone: 0, expired: 0 }, 'Last 24 hours: 5 done, 0 died.'],
-  [undefined, null],
 ])('describes the endings %j', (endings, line) => {
   expect(endingsLine({ errors: { ...facts({}).errors!, endings } })).toBe(line);
+});
+
+it('describes no endings while they are unknown', () => {
+  expect(endingsLine({ errors: null })).toBeNull();
 });
 
 it('calls only a rate limit a rate limit, and blames no timed pause on dead jobs', () => {
@@ -244,7 +248,7 @@ it('reports missing processes and unclaimed jobs, unless an unlisted process may
   expect(titles(['missing', 'missing'], 'p0')).toEqual([unclaimed, '2 processes are missing']);
   expect(titles(['missing', 'alive'])).toEqual(['The process p0 is missing']);
   expect([titles(['draining']), titles([])]).toEqual([[unclaimed], [unclaimed]]);
-  expect([titles([], 'version-0.2.0'), titles(null)]).toEqual([[], []]);
+  expect([titles([], 'unlisted'), titles(null)]).toEqual([[], []]);
 });
 
 it('reads back every setting that it writes, and rejects other text by field', () => {

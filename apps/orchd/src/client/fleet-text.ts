@@ -56,17 +56,15 @@ export function settingsWarnings(queues: readonly QueueSettingsDto[]): string[] 
   ]);
 }
 
-export function rateTable({ queues = [] }: ActivityDto): string {
+export function rateTable({ queues }: ActivityDto): string {
   const rate = (perMinute: number | null): string => (perMinute === null ? UNKNOWN : count(perMinute));
-  const rows = queues.map(({ queue, completions_per_min: completions, empty_in_ms: emptyInMs, ...rates }) => {
-    // A service up to version 1.0.0 has only the other estimate.
-    const { enqueued_per_min: arrivals = rates.arrivals_per_min } = rates;
+  const rows = queues.map(({ queue, enqueued_per_min: arrivals, completions_per_min: completions, empty_in_ms: emptyInMs }) => {
     return [plain(queue), rate(arrivals), rate(completions), emptyInMs === null ? UNKNOWN : `about ${age(emptyInMs)}`];
   });
   return rows.length === 0 ? '' : table(['QUEUE', 'ARRIVING/MIN', 'FINISHING/MIN', 'EMPTY IN'], rows);
 }
 
-export function typeTable({ types = [] }: ActivityDto): string {
+export function typeTable({ types }: ActivityDto): string {
   const rows = types.slice(0, SHOWN_TYPES).map(({ type, runs, failure_rate: failures, p50_ms: p50, p95_ms: p95 }) => {
     return [plain(type), runs, `${Number((failures * 100).toPrecision(2))}%`, `<= ${shortTime(p50)}`, `<= ${shortTime(p95)}`];
   });

@@ -118,15 +118,13 @@ async function applyToAll(
     for await (const step of bulkSteps(service, 'GET', name, query)) {
       Object.assign(plan, { count: plan.count + step.count, skipped: plan.skipped + step.skipped, as_of: step.as_of });
       addWarnings(warnings, step);
-      for (const one of skippedJobsOf(step) ?? [])
-        reasons.set(one.reason, { ...one, count: one.count + (reasons.get(one.reason)?.count ?? 0) });
+      for (const one of skippedJobsOf(step)) reasons.set(one.reason, { ...one, count: one.count + (reasons.get(one.reason)?.count ?? 0) });
       if (step.next_cursor !== null) bar.update(null, `counted ${counted(plan.count, 'job')} so far`);
     }
     bar.clear();
     const skippedBy = [...reasons.values()];
-    // A service of version 0.3.0 reports no reasons.
     const why = skippedBy.map((one) => `${count(one.count)} ${plain(one.description)}`).join(', ');
-    if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')}${why && `: ${why}`}`);
+    if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')}: ${why}`);
     if (reasons.has('started_over') || reasons.has('parent_acted'))
       report('--force also retries jobs whose work a copy may have done, or a parent may have undone');
     if (plan.count === 0 && action.defaultState && !selection.state) {
@@ -220,5 +218,5 @@ async function* bulkSteps(
 
 function explain(error: unknown): never {
   if (!(error instanceof ServiceRejection) || error.status !== 404) throw error;
-  throw new CommandError(EXIT.incomplete, '--all requires a service of version 0.3.0 or later that accepts jobs', { cause: error });
+  throw new CommandError(EXIT.incomplete, '--all requires a service that accepts jobs', { cause: error });
 }

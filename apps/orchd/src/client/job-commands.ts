@@ -17,11 +17,8 @@ import { pathOf, ServiceRejection, unless, type ServiceClient } from './service-
 import { addFlags, duration, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
 const DEFAULT_LIMIT = 50;
-const MAX_STEPS_SHOWN = 100;
 const STATES = ['delayed', 'ready', 'active', ...FINAL_STATES];
 const LONG_POLL_MS = 30_000;
-/** An older service has no such route, and a storage without steps rejects the request. */
-const UNSUPPORTED = [404, 400];
 
 const LIST_FLAGS: RequestFlags<JobFilter & { payload: string; waits_for: string }> = {
   ...FILTER_FLAGS,
@@ -129,16 +126,9 @@ async function show({ service, answer, isJson }: ClientContext, id: string): Pro
   answer(job, () => describeJob(job, timeline));
 }
 
-/** A service of version 0.3 has no timeline, but lists the saved values. */
-async function timelineOf(service: ServiceClient, job: string): Promise<TimelineDto | undefined> {
-  const timeline = await unless(UNSUPPORTED, service.get<TimelineDto>(`${job}/timeline`));
-  if (timeline !== undefined) return timeline;
-  const steps = await unless(UNSUPPORTED, service.get<SavedPageDto>(`${job}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN }));
-  return (
-    steps && {
-      entries: steps.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null })),
-    }
-  );
+/** Resolves with undefined if the job has just been deleted. */
+function timelineOf(service: ServiceClient, job: string): Promise<TimelineDto | undefined> {
+  return unless([404], service.get<TimelineDto>(`${job}/timeline`));
 }
 
 async function step({ service, answer }: ClientContext, id: string, name: string): Promise<void> {

@@ -21,7 +21,7 @@ type Fact = readonly [name: string, value: string | null];
 
 /** Each of these columns appears only if a listed job has a value for it. */
 const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobDto) => string | undefined])[] = [
-  // A service up to version 0.5.0 sends only `waits_for`.
+  // The service omits `waiting` if one of the reads for it fails.
   ['WHY', ({ waiting, waits_for: waitsFor }) => (waiting ? plain(waitText(waiting)) : waitsFor)],
   ['CLEAN-UP', (job) => job.clean_up],
   ['GROUP', ({ group }) => group && firstLine(group.key, KEY_WIDTH)],
@@ -47,10 +47,10 @@ export function jobTable(jobs: readonly ListedJobDto[], width = Infinity): strin
   return fittedTable(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', ...columns.map(([head]) => head), 'LAST ERROR'], rows, width);
 }
 
-/** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */
+/** The output of `jobs show`. */
 export function describeJob(unmasked: JobDto, { entries: timeline, repairs = [] }: TimelineDto = { entries: [] }): string {
   const job = maskJob({ ...unmasked, timeline, repairs });
-  const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
+  const { earlier_errors: earlierErrors, meta, log } = job;
   const facts: readonly Fact[] = [
     ['id', job.id],
     ['state', job.state],

@@ -89,8 +89,7 @@ async function list({ flags, service, answer }: ClientContext): Promise<void> {
   const schedules: ListedScheduleDto[] = [];
   let cursor = after;
   do {
-    // Without a limit, the request is one that orchd 0.2.0 accepts.
-    const size = limit === Infinity ? undefined : Math.min(PAGE, limit - schedules.length);
+    const size = Math.min(PAGE, limit - schedules.length);
     const page = await service.get<SchedulesDto>('/schedules', { text, limit: size, cursor });
     schedules.push(...page.schedules);
     cursor = page.next_cursor;

@@ -36,7 +36,8 @@ it('lists the queue, recent runs and warnings of a schedule', () => {
 it('masks the credentials of http schedules and jobs', () => {
   const times = { created_at: 0, run_at: 0, started_at: null, finished_at: null, progress: null };
   const error = { code: 'handler_error', message: `GET ${payload.url}`, at: 0 };
-  const job = { id: 'a', state: 'dead', queue: 'default', type: 'http', payload, error, ...times } as unknown as JobDto;
+  const lists = { earlier_errors: [], meta: {}, log: [] };
+  const job = { id: 'a', state: 'dead', queue: 'default', type: 'http', payload, error, ...lists, ...times } as unknown as JobDto;
   const undone = { ...job, error: null, failure: job.error! };
   for (const text of [describeSchedule(SCHEDULE), describeJob(job), jobTable([job]), jobTable([undone])]) {
     expect(text).toContain('me:[secret]@example.org');

@@ -47,24 +47,24 @@ function shortest(values: Chart['values']): number {
   return Math.min(...values.filter((ms) => ms != null));
 }
 
-function percentile(name: string, values: Chart['values'] = []): Chart {
+function percentile(name: string, values: Chart['values']): Chart {
   return { ...RUN_TIME, name, values, minTop: HEADROOM.percentile * shortest(values), format: (ms) => `≤\u00a0${duration(ms)}` };
 }
 
-function mean(name: string, means: Chart['values'] = [], medians: Chart['values'] = []): Chart {
+function mean(name: string, means: Chart['values'], medians: Chart['values']): Chart {
   const values = medians.map((median, period) => means[period] ?? (median === null ? null : undefined));
   return { ...RUN_TIME, name, values, minTop: Math.max(MIN_MEAN_TOP_MS, HEADROOM.mean * shortest(values)), format: duration };
 }
 
-/** Versions up to 0.7.0 record no exact run times. If all runs are theirs, the charts show medians. */
-function hasMeans({ mean_ms: means = [], p50_ms: medians = [] }: ActivityDto): boolean {
+/** Versions up to 0.7.0 stored no exact run times. If the range has only such runs, the charts show medians. */
+function hasMeans({ mean_ms: means, p50_ms: medians }: ActivityDto): boolean {
   return means.some((ms) => ms !== null) || medians.every((ms) => ms === null);
 }
 
 function totals(activity: ActivityDto): Chart[] {
   return [
     { ...COUNT, name: 'Jobs done', tone: 'done', values: activity.done },
-    { ...COUNT, name: 'Failed runs', tone: 'failed', values: activity.failed ?? [] },
+    { ...COUNT, name: 'Failed runs', tone: 'failed', values: activity.failed },
     { ...COUNT, name: 'Jobs died', tone: 'dead', values: activity.died },
     { name: 'Longest wait', tone: 'waiting', values: activity.longest_wait_ms, summary: 'peak', minTop: 10_000, format: duration },
     hasMeans(activity) ? mean('Run time, mean', activity.mean_ms, activity.p50_ms) : percentile('Run time, median', activity.p50_ms),
@@ -78,13 +78,13 @@ function totals(activity: ActivityDto): Chart[] {
  * @param types have charts of their own, because the combined run times hide a rare type that has become slower
  */
 export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], { index, moveTo }: Cursor): TemplateResult {
-  const { from, starts = [], period_ms: periodMs = MINUTE_MS } = activity;
+  const { from, starts, period_ms: periodMs } = activity;
   const { length } = activity.done;
   const last = length - 1;
   // Workers report on a new period only after a few seconds.
   const isNew = Date.now() < from + last * periodMs + MINUTE_MS;
-  const known = (activity.known ?? []).map((isKnown, period, all) => isKnown || (isNew && period === last && all[last - 1] === true));
-  const earliest = activity.longest_wait_ms.findIndex((ms, period) => ms > 0 || known[period] !== false);
+  const known = activity.known.map((isKnown, period, all) => isKnown || (isNew && period === last && all[last - 1] === true));
+  const earliest = activity.longest_wait_ms.findIndex((ms, period) => ms > 0 || known[period]);
   const first = earliest < 0 ? last : earliest;
   const width = Math.max(MIN_PERIODS, length - first);
   const positionOf = (period: number) => (period - first) / width;
@@ -97,7 +97,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
     ${ticks.map(({ position, label }) => (position > LAST_LABEL ? nothing : html`<small .style=${leftAt(position)}>${label}</small>`))}
   </div>`;
   const combined = totals(activity);
-  const byType = types.flatMap(({ type, mean_ms_by_period: means, p50_ms_by_period: medians }) => {
+  const byType = types.flatMap(({ type, mean_ms_by_period: means = [], p50_ms_by_period: medians }) => {
     if (!medians) return [];
     return hasMeans(activity) ? mean(type, means, medians) : percentile(type, medians);
   });

@@ -56,12 +56,10 @@ const SCANNED = [
 
 export function readAddress(hash: string): Address {
   const [, name = '', query = ''] = /^#?[/]?([a-z]*)[?]?(.*)$/s.exec(hash) ?? [];
-  const view = ALL_VIEWS.find((known) => known === name);
-  // Older links have no view: `#state=dead&queue=mail`.
-  const isOld = view === undefined && hash.includes('=');
-  const params = new URLSearchParams(isOld ? hash.replace(/^#/, '') : query);
+  const view = ALL_VIEWS.find((known) => known === name) ?? 'overview';
+  const params = new URLSearchParams(query);
   const meta = params.getAll('meta').filter(Boolean);
-  return { ...Object.fromEntries(params), meta: meta.length > 0 ? meta : undefined, view: view ?? (isOld ? 'jobs' : 'overview') };
+  return { ...Object.fromEntries(params), meta: meta.length > 0 ? meta : undefined, view };
 }
 
 export function linkTo({ view, ...parts }: Address): string {

@@ -79,7 +79,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     view === 'audit' ? optional(call<AuditDto>('GET', 'audit', { limit: AUDIT_ENTRIES[text ? 'searched' : 'listed'] })) : null,
     job ? loadJob(job).catch((error: unknown) => withoutDetails(job, error)) : null,
   ]);
-  // If no listed process is alive, only the owners of running jobs reveal whether an older version is doing the work.
+  // If no listed process is alive, only the owners of running jobs reveal whether an unlisted one is doing the work.
   const needsOwners = stats?.active !== 0 && fleet?.processes.every(({ state }) => state !== 'alive');
   // If the first jobs have died since the earlier data was loaded, their errors are unknown.
   const knownErrors = stats?.dead === 0 || earlier?.errors?.looked_at || earlier?.errors?.retrying ? (earlier?.errors ?? null) : null;

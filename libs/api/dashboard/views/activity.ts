@@ -17,7 +17,7 @@ export function activityCharts({ address, queues, activity, charted }: PageData,
     <div class="row">${picker(address, 'queue', queueNames)} ${picker(address, 'type', typeNames)}</div>`;
   return html`<section class="activity ${range === 'hour' ? '' : 'long'} ${charted ? '' : 'pending'}" aria-labelledby="h-activity">
     ${heading(`Last ${range}`, controls, 'h-activity')}
-    ${charted ? charts(charted, charted.types?.slice(0, MAX_TYPES) ?? [], cursor) : html`<p><small>The figures have not been loaded yet.</small></p>`}
+    ${charted ? charts(charted, charted.types.slice(0, MAX_TYPES), cursor) : html`<p><small>The figures have not been loaded yet.</small></p>`}
   </section>`;
 }
 

@@ -45,20 +45,6 @@ export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto
   return call('POST', `${pathOf('jobs', id)}/${verb}`, query);
 }
 
-/**
- * In a rolling deploy, a step can reach a process of version 0.7.0, which rejects `keep_scheduled`. The step is then repeated without it.
- *
- * @param hasRuns whether the count has found scheduled runs to keep, in which case the step fails instead
- */
-async function requestStep(method: 'GET' | 'POST', verb: Verb, query: Query, hasRuns = false): Promise<BulkStepDto> {
-  try {
-    return await call<BulkStepDto>(method, `bulk/${verb}`, query);
-  } catch (error) {
-    if (hasRuns || !(error instanceof ApiError) || !('keep_scheduled' in error.fields)) throw error;
-    return call(method, `bulk/${verb}`, { ...query, keep_scheduled: undefined });
-  }
-}
-
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */
 export async function countMatches(verb: Verb, filter: Query, { signal, onProgress }: Control): Promise<Plan> {
   const skipped: Skipped = new Map();
@@ -68,14 +54,10 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
   let step: BulkStepDto | undefined;
   do {
     const position: Query = { as_of: step?.as_of, cursor: step?.next_cursor ?? undefined };
-    step = await requestStep('GET', verb, { ...filter, ...position, patience_ms: STEP_MS });
+    step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
     total += step.count;
     addWarnings(warnings, step);
-    // In a rolling deploy, a step can reach a process of version 0.3.0, which reports no reasons.
-    const skippedBy = skippedJobsOf(step) ?? [
-      { reason: 'unknown', description: 'to which the action does not apply', count: step.skipped },
-    ];
-    for (const { reason, description, count } of skippedBy) {
+    for (const { reason, description, count } of skippedJobsOf(step)) {
       addSkipped(skipped, description, count);
       if (count > 0) reasons.add(reason);
     }
@@ -89,29 +71,18 @@ export async function actOnMatches(
   verb: Verb,
   filter: Query,
   { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
-  hasRuns = false,
 ): Promise<void> {
   let done = 0;
   let cursor: string | null | undefined;
   while (cursor !== null && done < limit && !signal.aborted) {
     const size = Math.min(perSecond, limit - done);
-    const step: BulkStepDto = await requestStep('POST', verb, { ...filter, cursor, limit: size, patience_ms: STEP_MS }, hasRuns);
+    const step: BulkStepDto = await call('POST', `bulk/${verb}`, { ...filter, cursor, limit: size, patience_ms: STEP_MS });
     done += step.count;
     onProgress(done);
     onChanged(step.ids ?? []);
     if (step.error !== undefined) throw new ApiError(500, 'outcome_unknown', step.error);
     cursor = step.cursor_at_limit ?? step.next_cursor;
     if (perSecond !== Infinity && cursor !== null && done < limit) await pause((1000 * step.count) / perSecond);
-  }
-}
-
-/** In a rolling deploy, the request can reach a process of version 0.10.0, which rejects `state`. It is then repeated without it. */
-async function cancelWaiting(id: string): Promise<JobDto> {
-  try {
-    return await actOn('cancel', id, { state: 'delayed,ready' });
-  } catch (error) {
-    if (!(error instanceof ApiError) || !('state' in error.fields)) throw error;
-    return actOn('cancel', id);
   }
 }
 
@@ -129,11 +100,12 @@ export async function actOnIds(
 ): Promise<void> {
   const sparesStarted = verb === 'cancel' && areWaiting;
   const rejections = sparesStarted ? { ...REJECTIONS, conflict: 'no longer waiting' } : REJECTIONS;
+  const query: Query = sparesStarted ? { state: 'delayed,ready' } : verb === 'run' ? { keep_waiting: 'true' } : {};
   let done = 0;
   for (const id of ids.slice(0, limit)) {
     if (signal.aborted) return;
     try {
-      const job = await (sparesStarted ? cancelWaiting(id) : actOn(verb, id, verb === 'run' ? { keep_waiting: 'true' } : {}));
+      const job = await actOn(verb, id, query);
       onChanged([id]);
       if (verb !== 'run' || job.waits_for === undefined) onProgress(++done);
       else addSkipped(skipped, WAITS[job.waits_for], 1);

@@ -83,7 +83,7 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
   if (counting.signal.aborted) return false;
   toast(null);
   const confirmed = { ...asCounted(verb, query.state, asOf), ...(hasOnlyRuns ? query : sparing) };
-  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits, hasRuns));
+  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
 }
 
 export async function actOnSelected(

@@ -100,7 +100,7 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
 function calm(data: PageData): TemplateResult {
   const { title, text } = allClear(data);
   // With `removeOnDone`, a busy storage can be empty.
-  if (data.stats?.jobs !== 0 || data.errors === null || data.errors.endings?.done)
+  if (data.stats?.jobs !== 0 || data.errors === null || data.errors.endings.done)
     return banner(data.errors ? 'done' : 'scheduled', title, text);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
   return banner('done', 'Ready for the first job', advice, newJobButton(data, 'main'));
@@ -220,7 +220,7 @@ export function errorList(groups: readonly (ErrorGroupDto | RetryGroupDto)[], no
 
 function whereAndWhen(group: ErrorGroupDto | RetryGroupDto, now: number): string {
   const [firstAt, step] = 'last_hour' in group ? [group.earliest_at] : [group.first_at, group.step];
-  const [first, last] = [firstAt ?? group.first_at, group.last_at].map((at) => moment(at, now));
+  const [first, last] = [firstAt, group.last_at].map((at) => moment(at, now));
   return `${group.type}${step === undefined ? '' : `, step ${maskText(step)}`}, ${first === last ? `at ${last}` : `first at ${first}, last at ${last}`}`;
 }
 

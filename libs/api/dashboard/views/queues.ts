@@ -39,7 +39,7 @@ export function pauseMark(queue: QueueDto | undefined, now: number): Content {
 
 /** Describes how fast a queue's jobs arrive and finish. It is empty if the figures do not list the queue. */
 export function queueRates(queue: string, { activity, queues, processes }: PageData): string {
-  const rates = activity?.queues?.find((one) => one.queue === queue);
+  const rates = activity?.queues.find((one) => one.queue === queue);
   if (rates === undefined) return '';
   const rate = (perMinute: number | null) =>
     perMinute === null ? 'unknown' : `${count(perMinute < 10 ? Number(perMinute.toPrecision(2)) : Math.round(perMinute))}/min`;
@@ -47,7 +47,7 @@ export function queueRates(queue: string, { activity, queues, processes }: PageD
   const isPaused = queues.some((one) => one.queue === queue && one.paused);
   const isAbandoned = processes !== null && processes.length > 0 && processes.every(({ state }) => state !== 'alive');
   const emptyIn = rates.empty_in_ms === null || isPaused || isAbandoned ? '' : `, empty in ${roughly(rates.empty_in_ms)}`;
-  return `Arriving ${rate(rates.enqueued_per_min ?? null)}, finishing ${rate(rates.completions_per_min)}${emptyIn}`;
+  return `Arriving ${rate(rates.enqueued_per_min)}, finishing ${rate(rates.completions_per_min)}${emptyIn}`;
 }
 
 /** Reports that `RateLimited` has made a queue's jobs wait. It is empty if no handler has thrown it. */

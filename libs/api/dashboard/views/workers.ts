@@ -37,7 +37,7 @@ function processSection(data: PageData, perform: Perform): TemplateResult {
   if (processes.length === 0)
     return html`<section>
       <h1>No process with workers is listed</h1>
-      <p>A process appears here when its workers start. Processes of version 0.2.0 and earlier are not listed.</p>
+      <p>A process appears here when its workers start.</p>
     </section>`;
   return html`<section>
     <div class="head"><h1>${title} ${alive === 1 ? 'is' : 'are'} claiming jobs</h1></div>

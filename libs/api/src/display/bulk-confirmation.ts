@@ -14,8 +14,8 @@ export interface SkippedJobs {
 }
 
 /** Returns all skipped jobs of a step by reason, or undefined if the step reports no reasons. */
-export function skippedJobsOf({ skipped_by: skipped, missing_key: count }: BulkStepDto): readonly SkippedJobs[] | undefined {
-  return count ? [...(skipped ?? []), { reason: 'missing_key', count, description: 'whose encryption key is missing' }] : skipped;
+export function skippedJobsOf({ skipped_by: skipped = [], missing_key: count }: BulkStepDto): readonly SkippedJobs[] {
+  return count ? [...skipped, { reason: 'missing_key', count, description: 'whose encryption key is missing' }] : skipped;
 }
 
 /** Adds the warnings of one step of a dry run to `total`. */

@@ -104,7 +104,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
         .filter((rates) => rates.queue === (queue ?? rates.queue))
         .map((rates) => ({
           ...rates,
-          enqueued_per_min: finishedPerMinute && enqueued && (enqueued.has(rates.queue) ? enqueued.get(rates.queue) : 0),
+          enqueued_per_min: finishedPerMinute && enqueued && (enqueued.has(rates.queue) ? (enqueued.get(rates.queue) ?? null) : 0),
         })),
       rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,
       types: types.map(({ type, runs, failed, p50Ms, p95Ms, p50MsByPeriod, meanMsByPeriod }) => ({

@@ -35,7 +35,7 @@ async function start(options: object = { handlers }): Promise<void> {
 
 /** Calls `work` every second while a dashboard is open, and resolves with the rates after every five seconds. */
 async function watch(seconds: number, work?: () => Promise<unknown>): Promise<Partial<QueueRatesDto>[]> {
-  const read = async () => (await figures.activity({ url: '/activity', query: {} } as never)).queues![0] ?? {};
+  const read = async () => (await figures.activity({ url: '/activity', query: {} } as never)).queues[0] ?? {};
   const seen = [];
   await read();
   for (let second = 1; second <= seconds; second++) {
@@ -140,14 +140,4 @@ it.each([
     for (let turn = 0; turn < 12; turn++) await setImmediate();
   }
   expect(count).toHaveBeenCalledTimes(times);
-});
-
-it('reports no rate while a worker of 1.0.0, which does not record its start, is in its first minute', async () => {
-  const minute = Math.floor(clock.wallMs() / 60_000);
-  const text = JSON.stringify({ minute, hasWorkers: true, rows: [] });
-  await start();
-  await watch(6);
-  const recorded = await adapter.listRecords('figures');
-  await adapter.changeRecord({ kind: 'figures', name: `${recorded[0]!.name}.old`, text, expected: null });
-  expect((await watch(5, () => queue.enqueue({ type: 'quick' }))).at(-1)!.completions_per_min ?? null).toBeNull();
 });

@@ -37,7 +37,11 @@ export class BacklogTrend {
    * @param workedMs limits the growth to the period of those rates, or returning workers would look like arrivals
    * @param otherQueues are listed too
    */
-  rates(finishedPerMinute: ReadonlyMap<string, number> | null, workedMs = Infinity, otherQueues: Iterable<string> = []): QueueRatesDto[] {
+  rates(
+    finishedPerMinute: ReadonlyMap<string, number> | null,
+    workedMs = Infinity,
+    otherQueues: Iterable<string> = [],
+  ): Omit<QueueRatesDto, 'enqueued_per_min'>[] {
     const paused = new Set(this.#queues.filter((queue) => queue.paused).map(({ queue }) => queue));
     const names = new Set([...this.#queues.map(({ queue }) => queue), ...(finishedPerMinute?.keys() ?? []), ...otherQueues]);
     const first = this.#samples.find(({ atMs }) => this.nowMs() - atMs <= workedMs);

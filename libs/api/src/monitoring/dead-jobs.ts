@@ -15,7 +15,7 @@ const RARE_SHARE = 0.02;
 /** Figures lag behind dead jobs, and OrchdJobsDie fires on a single scrape, so a discard has this long to be counted. */
 const COUNTING_MS = 15_000;
 
-type DeadGroup = ErrorGroupDto & { readonly last_day: number };
+type DeadErrors = Omit<ErrorsDto, 'endings'>;
 
 /** Summarizes the errors of the jobs that died most recently. */
 @Injectable()
@@ -28,12 +28,12 @@ export class DeadJobs {
     this.#deaths = new RecentDeaths(queue);
   }
 
-  async errors(snapshot: Snapshot): Promise<ErrorsDto> {
+  async errors(snapshot: Snapshot): Promise<DeadErrors> {
     const [dead, isCached] = [(await snapshot.counts())?.dead, Boolean((await snapshot.cached)?.ageMs)];
     return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead, dead, isCached);
   }
 
-  async #scan(counted: number | undefined, isCached: boolean): Promise<ErrorsDto> {
+  async #scan(counted: number | undefined, isCached: boolean): Promise<DeadErrors> {
     // A cached count does not include the latest deaths, so it is compared with the list only once.
     const count = isCached && counted === this.#scannedCount ? undefined : counted;
     this.#scannedCount = counted;
@@ -58,7 +58,7 @@ export function groupDeadJobs(
   now: number,
   recent: readonly RecentRuns[] = [],
   endings: readonly RecentEndings[] = [],
-): DeadGroup[] {
+): ErrorGroupDto[] {
   const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`).flatMap((ofType) => {
     const isOfType = ({ queue, type }: RecentRuns | RecentEndings): boolean => queue === ofType[0]!.queue && type === ofType[0]!.type;
     const verdict = judge(inLastHour(ofType, now), now, recent.find(isOfType), endings.find(isOfType));
@@ -85,7 +85,7 @@ function areDeliberate(died: readonly Death[], now: number, endings?: RecentEndi
   return died.every(({ id, isDiscarded }) => isDiscarded && !faultIds.some((suffix) => id.endsWith(suffix)));
 }
 
-function group({ error, jobs }: Cause<Death>, now: number): DeadGroup {
+function group({ error, jobs }: Cause<Death>, now: number): ErrorGroupDto {
   const { queue, type } = jobs[0]!;
   const times = jobs.map(({ finishedAt }) => finishedAt ?? 0).sort((a, b) => a - b);
   const within = (ms: number): number[] => times.filter((at) => at > now - ms);

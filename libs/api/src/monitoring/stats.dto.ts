@@ -115,9 +115,9 @@ export interface ErrorGroupDto {
   /** How many of the jobs died in the last hour. */
   readonly last_hour: number;
   /** How many of the jobs died in the last 24 hours. */
-  readonly last_day?: number;
+  readonly last_day: number;
   /** When the first of the jobs died, in epoch ms. */
-  readonly earliest_at?: number;
+  readonly earliest_at: number;
   /** When the first job of the last hour died, in epoch ms. It equals `last_at` if none died in the last hour. */
   readonly first_at: number;
   /** When the last job died, in epoch ms. */
@@ -267,8 +267,8 @@ export interface ErrorsDto {
   readonly recorded_deaths?: number;
   /** The types with failures that were undone, largest group first. It is absent if there are none. */
   readonly undone?: readonly UndoneJobsDto[];
-  /** Versions up to 0.7.0 do not send it. */
-  readonly endings?: EndingsDto;
+  /** How the jobs of the last 24 hours finished. */
+  readonly endings: EndingsDto;
 }
 
 /** How fast a queue's jobs arrive and finish. Each figure is an estimate over the last one or two minutes, and null if it is unknown. */
@@ -280,8 +280,8 @@ export interface QueueRatesDto {
   readonly completions_per_min: Float | null;
   /** When no job will be waiting, if the trend continues. It is null unless the backlog is shrinking. */
   readonly empty_in_ms: number | null;
-  /** New jobs, including those that are still running or delayed. Versions up to 1.0.0 do not send it. */
-  readonly enqueued_per_min?: Float | null;
+  /** New jobs, including those that are still running or delayed. */
+  readonly enqueued_per_min: Float | null;
 }
 
 /** How long rate limits of other services made a queue's jobs wait in the range. */
@@ -314,31 +314,31 @@ export interface ActivityDto {
   /** The start of the first period, in epoch ms. */
   readonly from: number;
   /** The length of a period. An hour has 60 periods of a minute, a day has 96 of 15 minutes, and a week has 168 of an hour. */
-  readonly period_ms?: number;
+  readonly period_ms: number;
   /** How many jobs succeeded in each period. */
   readonly done: number[];
   /** How many runs failed, hung or timed out in each period. */
-  readonly failed?: number[];
+  readonly failed: number[];
   /** How many jobs died in each period. */
   readonly died: number[];
   /** The longest time that a ready job had waited in each period. */
   readonly longest_wait_ms: number[];
-  /** The mean run time in each period. It is null for a period without runs. It omits the runs of workers up to version 0.7.0. */
-  readonly mean_ms?: (Float | null)[];
+  /** The mean run time in each period. It is null for a period without runs. */
+  readonly mean_ms: (Float | null)[];
   /** The median run time in each period, rounded up to 1, 2 or 5 times a power of ten. It is null for a period without runs. */
-  readonly p50_ms?: (number | null)[];
+  readonly p50_ms: (number | null)[];
   /** The 95th percentile of the run time in each period, in the same form. */
-  readonly p95_ms?: (number | null)[];
+  readonly p95_ms: (number | null)[];
   /** How many processes started their workers in each period. `queue` and `type` do not affect it. */
-  readonly starts?: number[];
+  readonly starts: number[];
   /** Whether a process with workers reported on each period. If not, the period's counts are unknown rather than zero. */
-  readonly known?: boolean[];
+  readonly known: boolean[];
   /** The queues that have waiting, running or recently finished jobs, sorted by name. */
-  readonly queues?: readonly QueueRatesDto[];
+  readonly queues: readonly QueueRatesDto[];
   /** The queues whose handlers have thrown `RateLimited`. It is absent if there are none. */
   readonly rate_limited?: readonly RateLimitedTimeDto[];
   /** The types with the most runs come first. */
-  readonly types?: readonly TypeFiguresDto[];
+  readonly types: readonly TypeFiguresDto[];
 }
 
 /** The query parameters of `GET /errors`. */

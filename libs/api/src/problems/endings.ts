@@ -1,9 +1,9 @@
 import { count } from './format.js';
 import type { Facts } from './problem.js';
 
-/** Returns the line that appears under every headline. It is null if the counts are unknown, as with a service up to version 0.7.0. */
+/** Returns the line that appears under every headline. It is null if the counts are unknown. */
 export function endingsLine({ errors }: Pick<Facts, 'errors'>): string | null {
-  if (!errors?.endings) return null;
+  if (errors === null) return null;
   const { done, died, discarded, undone, expired } = errors.endings;
   const parts = [
     `${count(done)} done`,

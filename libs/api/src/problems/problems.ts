@@ -188,11 +188,11 @@ function longRuns({ queue }: QueueDto, { now, active, processes }: Facts): strin
 
 /** Returns null unless the backlog is known to be shrinking. */
 function timeToEmptyMs(queue: string, { activity }: Pick<Facts, 'activity'>): number | null {
-  return activity?.queues?.find((one) => one.queue === queue)?.empty_in_ms ?? null;
+  return activity?.queues.find((one) => one.queue === queue)?.empty_in_ms ?? null;
 }
 
 function isGrowing(queue: string, oldest: number, { now, activity }: Facts): boolean {
-  const trend = activity?.queues?.find((one) => one.queue === queue);
+  const trend = activity?.queues.find((one) => one.queue === queue);
   return now - oldest > BURST_MS && (trend?.arrivals_per_min ?? 0) > (trend?.completions_per_min ?? 0);
 }
 

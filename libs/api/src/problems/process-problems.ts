@@ -40,7 +40,7 @@ export function missingProcesses({ now, processes, active }: Facts): Problem | n
   return { tone: 'dead', title, text: sentences.filter(Boolean).join(' '), shows: 'workers' };
 }
 
-/** Version 0.2.0 sends no heartbeats, so a running job with an unlisted owner suggests that such a process is at work. */
+/** A storage without shared records does not list other processes, so a running job with an unlisted owner suggests that one is at work. */
 export function noProcessClaims({ now, processes, active, queues }: Facts): Problem | null {
   if (processes === null || processes.some(({ state }) => state === 'alive')) return null;
   if (active.some(({ owner }) => !processes.some(({ id }) => id === owner))) return null;
@@ -54,7 +54,7 @@ export function noProcessClaims({ now, processes, active, queues }: Facts): Prob
   return {
     tone: 'dead',
     title: `${jobs(total)} ${total === 1 ? 'is' : 'are'} waiting, and no listed process is claiming jobs`,
-    text: `The oldest has waited for ${duration(waitedMs)}. ${advice} Processes of version 0.2.0 and earlier are not listed.`,
+    text: `The oldest has waited for ${duration(waitedMs)}. ${advice}`,
     shows: 'workers',
   };
 }

@@ -30,7 +30,6 @@ const OPERATE: Allowed = ['operate'];
 
 /** A reader announces which jobs it watches or waits for, and only workers report their events. The other channels carry notifications that change nothing. */
 const CHANNEL_SCOPES = new Map<unknown, Allowed>([
-  ['watch', READ_OR_WORK],
   ['job-events', WORK],
   ['job-waits', READ_OR_WORK],
   ['jobs-finished', WORK],

@@ -47,7 +47,7 @@ export interface FleetActivity {
   /** The start of the first period, in epoch milliseconds. */
   readonly from: number;
   /** The length of a period. */
-  readonly periodMs?: number;
+  readonly periodMs: number;
   /** Whether any process with workers reported on the period. If not, its counts are unknown rather than zero. */
   readonly known: boolean[];
   readonly done: number[];
@@ -55,15 +55,15 @@ export interface FleetActivity {
   /** The longest time that a ready job had waited. */
   readonly longestWaitMs: number[];
   /** How many runs failed, hung or timed out. */
-  readonly failed?: number[];
+  readonly failed: number[];
   /** The median run time, rounded up to 1, 2 or 5 times a power of ten. It is null for a period without runs. */
-  readonly p50Ms?: (number | null)[];
+  readonly p50Ms: (number | null)[];
   /** The 95th percentile of the run time, in the same form. */
-  readonly p95Ms?: (number | null)[];
-  /** The exact mean run time. It is null for a period without timed runs. Workers up to version 0.7.0 record no times. */
-  readonly meanMs?: (number | null)[];
+  readonly p95Ms: (number | null)[];
+  /** The exact mean run time. It is null for a period without timed runs. */
+  readonly meanMs: (number | null)[];
   /** How many processes started their workers, whichever queues and types they serve. */
-  readonly starts?: number[];
+  readonly starts: number[];
   /** Sorted by their number of runs, highest first. */
   readonly types: TypeFigures[];
   /** How many jobs of each queue were done or died per minute, since the previous minute or the workers started. It is null if unknown. */

@@ -109,9 +109,9 @@ it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type'
   figures.ran({ ...MAIL, type: 'report' }, 'done', 9000);
   await pass(range === 'hour' ? 5 : 120);
   const activity = await reader().activity('default', { range, type: 'mail' });
-  const i = (Date.UTC(2026, 0, 1) - activity.from) / activity.periodMs!;
+  const i = (Date.UTC(2026, 0, 1) - activity.from) / activity.periodMs;
   const { done, failed, died, longestWaitMs, p50Ms, p95Ms, starts, known } = activity;
-  expect([done, failed, died, longestWaitMs, p50Ms, p95Ms, starts, known].map((series) => series![i])).toEqual([
+  expect([done, failed, died, longestWaitMs, p50Ms, p95Ms, starts, known].map((series) => series[i])).toEqual([
     1,
     1,
     1,
@@ -121,7 +121,7 @@ it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type'
     1,
     true,
   ]);
-  expect([p50Ms![i - 1], known[i - 1]]).toEqual([null, false]);
+  expect([p50Ms[i - 1], known[i - 1]]).toEqual([null, false]);
 });
 
 it('keeps the endings and the mean in the sums, and leaves the runs of older workers out of the mean', async () => {
@@ -136,7 +136,7 @@ it('keeps the endings and the mean in the sums, and leaves the runs of older wor
   await pass(15);
   await loseFigures();
   expect(await reader().endings()).toEqual({ done: 7, died: 2, discarded: 1, undone: 1, expired: 1 });
-  expect((await reader().activity(undefined, { range: 'day' })).meanMs!.slice(-2)).toEqual([3450.5, null]);
+  expect((await reader().activity(undefined, { range: 'day' })).meanMs.slice(-2)).toEqual([3450.5, null]);
 });
 
 it('stores rows with the longest names and errors', async () => {
@@ -216,6 +216,6 @@ it('reports the median of each type in each period, which shows that a rare type
     await pass(15);
   }
   const { p95Ms, types } = await reader().activity(undefined, { range: 'day' });
-  expect(p95Ms!.slice(-3)).toEqual([10, 10, null]);
+  expect(p95Ms.slice(-3)).toEqual([10, 10, null]);
   expect(types[1]!.p50MsByPeriod!.slice(-3)).toEqual([500, 5000, null]);
 });

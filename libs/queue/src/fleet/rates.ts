@@ -32,9 +32,7 @@ export function finishingRates(
   const previous = Math.floor(now / MINUTE_MS) - 1;
   const worked = parts.filter(({ minute, hasWorkers }) => hasWorkers && minute >= previous);
   const from = Math.min(now, ...worked.map(({ minute, startedAt }) => startedAt ?? minute * MINUTE_MS));
-  // A worker up to version 1.0.0 does not record when it has started.
-  const isStartUnknown = worked.every(({ minute }) => minute > previous) && worked.some(({ startedAt }) => startedAt === undefined);
-  if (isStartUnknown || now - from < MIN_PERIOD_MS) return { finishedPerMinute: null };
+  if (now - from < MIN_PERIOD_MS) return { finishedPerMinute: null };
   const queues = [...countDepartures(parts, previous, previous + 1)].filter(([queue]) => queue === (only ?? queue));
   const finishedPerMinute = new Map(queues.map(([queue, { finished }]) => [queue, finished / ((now - from) / MINUTE_MS)]));
   return { finishedPerMinute, ...(from > previous * MINUTE_MS && { workedMs: now - from }) };

@@ -14,10 +14,9 @@ export type HandlerOutcome =
   /** `isInterrupted` means that a shutdown has stopped the handler, which did not choose to wait. */
   | { readonly verb: 'snooze'; readonly inMs: number; readonly isInterrupted?: boolean };
 
-/** A handler may import its own copy of orchd, whose `DiscardJob` has no flag up to version 0.7.0. */
 export function isDeliberate(thrown: unknown): boolean {
   const outcome = outcomeOf(thrown);
-  return outcome?.verb === 'discard' && (outcome.isDeliberate ?? !outcome.isInvalidPayload);
+  return outcome?.verb === 'discard' && outcome.isDeliberate === true;
 }
 
 /**

@@ -175,7 +175,7 @@ describe('queue.watch', () => {
     const { ctx } = await run(1);
     await api.watch({ id }, () => Promise.reject(new Error('a bug')));
     const { seen, saw } = await watch({ id });
-    for (const channel of ['job-events', 'watch'])
+    for (const channel of ['job-events', 'job-waits'])
       for (const text of ['', '1', '[null,{}]', '{"from":"x"}']) await storage.broadcast(channel, text);
     const texts = Array.from({ length: 20 }, (_, i) => `${i} `.padEnd(2000, 'é'));
     for (const text of texts) ctx.send(text);

@@ -1,4 +1,4 @@
-import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { getRelative } from '../job/paced-reads.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { actedOnFacts, actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
@@ -16,12 +16,7 @@ export class Ancestry {
   async findBare(jobs: readonly JobRecord[]): Promise<void> {
     const failed = jobs.filter(({ state }) => state === 'dead' || state === 'cancelled');
     if (failed.length === 0) return;
-    try {
-      for (const id of await this.storage.bareJobs(failed.map((job) => [job.id, copyKey(job)]))) this.#bare.add(id);
-    } catch (error) {
-      // A service of version 0.5 or older does not know the call.
-      if (!hasCode(error, 'invalid_argument')) throw error;
-    }
+    for (const id of await this.storage.bareJobs(failed.map((job) => [job.id, copyKey(job)]))) this.#bare.add(id);
   }
 
   isBare({ id }: JobRecord): boolean {

@@ -30,7 +30,6 @@ export function isStoppedRun({ name }: SavedValue): boolean {
   return name.startsWith(RESERVED_PREFIXES.stopped);
 }
 
-/** A service before version 0.10.0 returns empty strings if it has `redact`. */
 export function stoppedRuns(values: readonly SavedValue[]): StoppedRun[] {
-  return values.filter(isStoppedRun).flatMap(({ text }) => (text ? (parseStored(text) as StoppedRun) : []));
+  return values.filter(isStoppedRun).map(({ text }) => parseStored(text!) as StoppedRun);
 }

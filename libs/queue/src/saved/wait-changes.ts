@@ -84,11 +84,7 @@ export async function changeWait<T>(storage: StorageAdapter, job: JobRecord | nu
 export async function changedDeadline(storage: StorageAdapter, job: JobRecord, key: string): Promise<number | undefined> {
   const [signals, records] = await Promise.all([
     storage.capabilities.signals ? readSignals(storage, job.id, { name: WAIT_CHANGE_SIGNAL, limit: LIMITS.signals }) : [],
-    storage.listRecords(RECORD_KIND, { prefix: recordName(job) }).catch((error: unknown) => {
-      // A service of version 0.4.0 does not show these records to a `work` token.
-      if (hasCode(error, 'forbidden')) return [];
-      throw error;
-    }),
+    storage.listRecords(RECORD_KIND, { prefix: recordName(job) }),
   ]);
   const changes = [...signals, ...records].map(({ text }) => Object(parseStored(text)) as Partial<WaitChange & { revokes: string }>);
   const revoked = new Set(changes.flatMap(({ revokes }) => revokes ?? []));

@@ -32,14 +32,9 @@ const PAGE = 100;
 
 /** What a scheduler needs from `QueueService`. */
 export interface ScheduledQueue {
-  /** It is not called, because it rejects a job that cannot be decrypted. A scheduler needs only the state, and reads the storage. */
-  get(id: string): Promise<Job | null>;
   /** Schedulers skip the schema, so that a payload that is no longer valid becomes a dead job instead of blocking its schedule. */
   enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<unknown>;
   list(query: ListQuery): Promise<{ readonly jobs: readonly Job[] }>;
-  /** Runs are withdrawn in the storage, so these two are not called. Programs that pass them to `scheduleInto` must still compile. */
-  cancel?(id: string): Promise<unknown>;
-  forget?(id: string): Promise<unknown>;
 }
 
 /**

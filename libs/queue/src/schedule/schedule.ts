@@ -203,7 +203,7 @@ function movedRunWarning({ at, runAt = at, state, starts }: RunJob): string[] {
 }
 
 function waitingDespitePause(job: RunJob): string {
-  const [cause = 'It was already due, or comes from a worker of version 0.7.0 or earlier.'] = movedRunWarning(job);
+  const [cause = 'It was already due, or was being enqueued at the time of the pause.'] = movedRunWarning(job);
   return `The job ${job.id} is waiting although the schedule is paused. ${cause} Cancel it to skip the run.`;
 }
 

@@ -24,12 +24,10 @@ export interface DoneNotice {
   readonly result?: string | undefined;
 }
 
-/** It is in upper case, because version 0.4.0 searches a mark for the word `dead`. */
 export function newTag(): string {
-  return randomBytes(6).toString('hex').toUpperCase();
+  return randomBytes(6).toString('hex');
 }
 
-/** Version 0.4.0 reads every word as the id of a finished job. */
 export function doneMessage(tag: string, { id, token, result }: DoneNotice): string {
   return `${tag} ${id} =${token}${result === undefined || result.length > MAX_SENT_RESULT ? '' : ` ${result}`}`;
 }

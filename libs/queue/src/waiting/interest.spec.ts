@@ -70,12 +70,10 @@ it('stops listening soon after the last topic has been removed', async () => {
   expect(notices).toEqual(['WORKER early']);
 });
 
-it('announces more watches than one broadcast can hold, also to workers of version 0.4.0', async () => {
+it('announces more watches than one broadcast can hold', async () => {
   const ids = Array.from({ length: 3000 }, (_, i) => `job-${i}`);
-  const buckets: number[] = [];
-  await storage.onBroadcast('watch', (text) => buckets.push(...(JSON.parse(text) as { add: number[] }).add));
   await interestedIn(ids.map((id) => watchTopic({ id })));
-  expect([ids.filter((id) => !worker.isWatched({ id })), buckets.length]).toEqual([[], ids.length]);
+  expect(ids.filter((id) => !worker.isWatched({ id }))).toEqual([]);
 });
 
 it('forgets the oldest topics if there are too many', async () => {

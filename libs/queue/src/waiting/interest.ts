@@ -4,7 +4,6 @@ import type { Clock, StorageAdapter } from '@orchd/storage/core';
 import { inCleanContext, isEncrypted } from '@orchd/storage/internal';
 import { FINISHED_CHANNEL, INTEREST_CHANNEL, WordSender } from './channels.js';
 import { KEEP_MS, MAX_KEEP_MS } from './outcomes.js';
-import { announceToOldWorkers, listenToOldWatchers, oldTopic } from './version-0.4.js';
 
 export const RENEW_MS = 10_000;
 const EXPIRY_MS = 2.5 * RENEW_MS;
@@ -43,7 +42,7 @@ export class OwnInterest {
 
   constructor(
     private readonly storage: StorageAdapter,
-    private readonly tag: string,
+    tag: string,
     private readonly clock: Clock,
     private readonly onNotice: (text: string) => void,
   ) {
@@ -85,9 +84,7 @@ export class OwnInterest {
       const leftMs = Math.min((this.#topics.get(topic)?.untilMs ?? 0) - nowMs, MAX_KEEP_MS);
       return leftMs > KEEP_MS ? `${topic} ${SECONDS_LEFT}${Math.ceil(leftMs / 1000)}` : topic;
     });
-    const watched = topics.filter(isWatch).map((topic) => topic.slice(1));
-    const sending = this.#sender.send(words);
-    return watched.length === 0 ? sending : Promise.all([sending, announceToOldWorkers(this.storage, this.tag, watched)]);
+    return this.#sender.send(words);
   }
 
   stop(): void {
@@ -137,7 +134,6 @@ interface Announced {
 export class KnownInterest {
   readonly #topics = new Map<string, Announced>();
   #sweptMs = 0;
-  #hasOldWatchers = false;
 
   /** @param onWait is called for every announcement of a wait in another process */
   constructor(
@@ -150,15 +146,8 @@ export class KnownInterest {
   /** Resolves with a function that stops listening. */
   async listen(): Promise<() => void> {
     const stop = await this.storage.onBroadcast(INTEREST_CHANNEL, (text) => this.#receive(text));
-    const stopOld = await listenToOldWatchers(this.storage, (topic) => {
-      this.#hasOldWatchers = true;
-      this.#add(topic, null, EXPIRY_MS);
-    }).catch(() => null);
     await this.storage.broadcast(FINISHED_CHANNEL, this.tag).catch(() => undefined);
-    return () => {
-      stop();
-      stopOld?.();
-    };
+    return stop;
   }
 
   get isEmpty(): boolean {
@@ -173,8 +162,7 @@ export class KnownInterest {
   /** Without `queue`, only a watch of the job itself counts. */
   isWatched({ id, queue }: { readonly id: string; readonly queue?: string }): boolean {
     if (this.#topics.size === 0) return false;
-    if (this.#leftMs(WATCHED_JOB + id) > 0 || (queue !== undefined && this.#leftMs(WATCHED_QUEUE + queue) > 0)) return true;
-    return this.#hasOldWatchers && (this.#leftMs(oldTopic(id)) > 0 || this.#leftMs(oldTopic(queue ?? id)) > 0);
+    return this.#leftMs(WATCHED_JOB + id) > 0 || (queue !== undefined && this.#leftMs(WATCHED_QUEUE + queue) > 0);
   }
 
   #leftMs(topic: string): number {
@@ -196,7 +184,7 @@ export class KnownInterest {
     }
   }
 
-  #add(topic: string, sender: string | null, forMs: number): void {
+  #add(topic: string, sender: string, forMs: number): void {
     const nowMs = this.clock.monoMs();
     if (nowMs - this.#sweptMs >= RENEW_MS || this.#topics.size >= MAX_TOPICS) this.#sweep(nowMs);
     const known = this.#topics.get(topic);

@@ -403,9 +403,11 @@ describe('a wait for a marked job', () => {
     expect(await call.end).toMatchObject({ job: { result: 1 } });
   });
 
-  it('deletes the job itself if the worker has kept it, as one of version 0.4.0 does', async () => {
+  it('deletes the job itself if its worker cannot keep the outcome in a shared record', async () => {
+    Object.assign(waits.storage.capabilities, { records: false });
     const call = await startCall({ removeOnDone: true });
-    await storage.ack(await claim(), '1');
+    await finish(await claim(), 1);
+    expect(await storage.get('a')).toMatchObject({ state: 'done' });
     await poll();
     expect(await call.end).toMatchObject({ job: { result: 1 } });
     expect(await storage.get('a')).toBeNull();

@@ -1,7 +1,7 @@
 // A job of `enqueueAndWait` carries a mark in its metadata, so its worker knows of the wait without an announcement (ADR 0059).
 //
-// The marks of version 0.4.0 have no token. Its workers keep a marked job, and its waiters delete the job after reading it. A mark without a
-// token is still handled in that way.
+// On a shared storage without shared records, the mark has no token. The worker then keeps the job, and the waiter deletes it after reading
+// it. Version 0.4.0 stored all of its marks in that form.
 import { hasCode, LIMITS } from '@orchd/storage/core';
 import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, AnyTransaction } from '@orchd/storage/core';
 import { checkObject } from '@orchd/storage/internal';
@@ -28,8 +28,8 @@ export function markedFields(job: NewJob, mark: Mark, capabilities: StorageCapab
   if (Object.values(meta).filter((value) => value !== undefined).length >= LIMITS.metaEntries) return {};
   // Without shared records, only the job itself can keep its outcome for another process.
   mark.isApplied = !capabilities.shared || capabilities.records === true;
-  // The mark takes `removeOnDone`, so that a worker of version 0.4.0 keeps the result. A later request can replace the metadata of a job with
-  // a unique key, and a job can die without a worker, so the other options stay where the storage sees them.
+  // The mark takes `removeOnDone`, which the worker then applies. A later request can replace the metadata of a job with a unique key, and a
+  // job can die without a worker, so a mark with a token leaves those options where the storage sees them.
   const movesDone = removeOnDone === true && !(mark.isApplied && unique);
   const movesDead = removeOnDead === true && !mark.isApplied;
   const removedWhen = [...(movesDone ? ['done'] : []), ...(movesDead ? ['dead'] : [])];
@@ -64,7 +64,8 @@ export async function leaveRemovalToWaiter(storage: StorageAdapter, job: JobReco
 export async function removeForWorker(storage: StorageAdapter, job: JobRecord): Promise<void> {
   const { id, state } = job;
   const mark = awaitedMark.of(job);
-  if (mark === undefined || (state !== 'done' && state !== 'dead') || job.dedupeKey !== null || job.unique !== undefined) return;
+  if (mark === undefined || mark.waiter || (state !== 'done' && state !== 'dead') || job.dedupeKey !== null || job.unique !== undefined)
+    return;
   if (
     !mark.removedWhen.includes(state) &&
     (await firstSaved(storage, id, { of: 'steps', prefix: RESERVED.remove, brief: true }))?.name !== RESERVED.remove

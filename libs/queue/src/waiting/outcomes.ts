@@ -59,7 +59,7 @@ export async function keepOutcome(storage: StorageAdapter, outcome: Outcome, ttl
     text: text.slice(i * partBytes, (i + 1) * partBytes),
     ttlMs: Math.ceil(ttlMs),
   }));
-  // A full disk rejects a durable record, and so does a service of version 0.4.0 for a `work` token.
+  // A full disk rejects a durable record, but accepts one that is kept in memory.
   const write = (part: RecordChange): Promise<boolean> =>
     storage.changeRecord({ ...part, durable: true }).catch((error: unknown) => {
       if (isOutage(error)) throw error;

@@ -166,7 +166,7 @@ describe('expireAfterMs', () => {
   });
 
   it('refunds a start only once if the cancellation has to be repeated, and does without a refund', async () => {
-    const refund = jest.spyOn(f.storage, 'refund').mockRejectedValue(new OrchdError('invalid_argument', 'unknown to the server'));
+    const refund = jest.spyOn(f.storage, 'refund').mockRejectedValue(new OrchdError('storage_unavailable', 'the connection was lost'));
     const id = await f.enqueue('code', { group: { key: 'a', limit: 1, rate: { jobs: 1, perMs: 60_000 } } });
     f.clock.advance(LIMIT_MS + 1);
     f.storage.fail('nack', new OrchdError('storage_unavailable', 'down'));
@@ -243,13 +243,6 @@ describe('expireAfterMs', () => {
     await until(() => f.storage.calls.extend > 1, 'the next try');
     resolve();
     await f.inState(id, 'done');
-  });
-
-  it('makes the job dead if the service does not let this worker cancel it', async () => {
-    jest.spyOn(f.storage, 'cancel').mockRejectedValue(new OrchdError('forbidden', 'cancel'));
-    const id = await overdue();
-    f.pool.start();
-    expect(await f.inState(id, 'dead')).toMatchObject({ error: { message: REASON } });
   });
 
   it('applies to remote workers if the service knows the definition', async () => {

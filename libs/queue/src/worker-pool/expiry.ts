@@ -73,30 +73,19 @@ export async function expireJob(
   // `cancel` takes no lease, so it could otherwise stop a later delivery that another worker is running.
   const [lease] = await storage.extend([{ lease: job }], leaseMs);
   if (lease === 'lost') return deliveryEvents.emit({ kind: 'revoked', job });
-  const isCancelled = lease === 'cancel_requested' || (await tryToCancel(storage, job.id));
-  // Only the call that cancels the job refunds its start, because a second refund could exceed the rate. If the refund fails, as it does on a
-  // server of version 0.4, the next job only starts later.
-  if (isCancelled && lease === 'held' && (claimedWithRate || job.group?.rate))
-    await storage.refund(job, { claimedWithRate }).catch(() => undefined);
+  if (lease === 'held') {
+    await storage.cancel(job.id);
+    // Only the call that cancels the job refunds its start, because a second refund could exceed the rate. If the refund fails, the next
+    // job only starts later.
+    if (claimedWithRate || job.group?.rate) await storage.refund(job, { claimedWithRate }).catch(() => undefined);
+  }
   const waitedMs = job.startedAt! - job.runAt;
   const error: JobError = { code: 'discarded', message: expiredMessage(waitedMs) };
   await storage.nack(job, error, { dead: true }).catch((problem: unknown) => {
-    if (!isCancelled || !hasCode(problem, 'lease_lost')) throw problem;
+    if (!hasCode(problem, 'lease_lost')) throw problem;
   });
-  if (!isCancelled) return deliveryEvents.emit({ kind: 'failed', job, state: 'dead', error });
   deliveryEvents.emit({ kind: 'expired', job, state: 'cancelled', waitedMs });
   deliveryEvents.emit({ kind: 'warning', job, topic: 'expiry', message: `${jobLabel(job)} ${error.message}` });
-}
-
-/** A service of version 0.3 does not let a `work` token cancel. The job then becomes dead instead, which also keeps it from running. */
-async function tryToCancel(storage: StorageAdapter, id: string): Promise<boolean> {
-  try {
-    await storage.cancel(id);
-    return true;
-  } catch (error) {
-    if (hasCode(error, 'forbidden')) return false;
-    throw error;
-  }
 }
 
 /** Gives a job that would expire at its claim a new due time. Call this before `promote`, which keeps the old one. */

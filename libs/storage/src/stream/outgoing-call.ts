@@ -1,5 +1,6 @@
 // Turns the arguments of a contract method into what the stream sends.
 import { randomUUID } from 'node:crypto';
+import { checkAckBroadcast } from '../contract/ack-options.js';
 import { checkTransaction } from '../contract/arguments.js';
 import { InvalidArgumentError } from '../contract/index.js';
 import type { EnqueueOptions, NewJob, SignalOptions, StorageCapabilities, TransactionOption } from '../contract/index.js';
@@ -22,6 +23,7 @@ export interface OutgoingCall {
 
 /** Throws `invalid_argument` for a call that cannot be sent. The server validates everything else. */
 export function outgoingCall(capabilities: StorageCapabilities, name: CallName, args: readonly unknown[]): OutgoingCall {
+  if (name === 'ack') checkAckBroadcast(args[2] ?? {});
   for (const argument of args) checkTransaction(capabilities, (argument as TransactionOption | null)?.transaction);
   if (name !== 'enqueue') {
     const values = (name === 'signal' ? withSignalKey(args) : args).map((value) => plain(value, 0));

@@ -84,13 +84,13 @@ export function restoreOmitted(args: readonly unknown[]): unknown[] {
   return args.map((value) => value ?? undefined);
 }
 
-/** The first message of a server. Version 0.3 sends neither `session` nor `at`. */
+/** The first message of a server. */
 export interface Hello {
   readonly type: 'hello';
   readonly protocol: string;
   readonly pid: number;
   /** Identifies this connection, so that the client can have it closed after it has reconnected. */
-  readonly session?: string;
+  readonly session: string;
   /** The storage's time, if the storage keeps a history of deletions. */
   readonly at?: number | undefined;
   readonly capabilities: StorageCapabilities;

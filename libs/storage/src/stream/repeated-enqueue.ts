@@ -21,7 +21,7 @@ type RepeatedSignal = readonly [id: string, name: string, text: string, options:
 /** Executes a call whose arguments have the form in which the stream carries them. It starts before this function returns. */
 export function execute(storage: ServableStorage, name: CallName, args: readonly unknown[]): Promise<unknown> {
   if (name === 'signal' && args[4] === true) return signalAgain(storage, ...(args as RepeatedSignal));
-  // Version 0.4 ignores the broadcast of an ack, so the response confirms that the client need not send it.
+  // A client of 1.1.0 sends the broadcast of an ack a second time unless the response is `true`.
   if (name === 'ack' && (args[2] as AckOptions | undefined)?.broadcast !== undefined) return invoke(storage, name, args).then(() => true);
   const isRepeat = name === 'enqueue' && args[2] !== undefined;
   return isRepeat ? enqueueAgain(storage, ...(args as RepeatedEnqueue)) : invoke(storage, name, args);
@@ -41,7 +41,7 @@ async function signalAgain(storage: ServableStorage, ...[id, name, text, options
  * have been stored and deleted since, because such a job would run twice.
  *
  * @param newIds The ids that the client generated for this batch. If a job has one of them, the whole batch was stored (R12).
- * @param sentAt The server's time before the first attempt. Clients of version 0.3 do not send it.
+ * @param sentAt The server's time before the first attempt. It is absent if that server kept no history of deletions.
  */
 async function enqueueAgain(
   storage: ServableStorage,

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { InvalidArgumentError, OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
+import { InvalidArgumentError, OrchdError, type ClaimRequest } from '../contract/index.js';
 import { setDeadline } from '../contract/deadline.js';
 import { SAVED_PAGE_BYTES } from '../contract/saved-values.js';
 import { Channel, type Message } from './channel.js';
@@ -32,8 +32,6 @@ const MAX_STALLED_NOTICES = 30;
 /** How long closing waits for running calls, and then for the client to disconnect. */
 const FINISH_MS = 5000;
 const LINGER_MS = 1000;
-/** How long a clean-up is delayed after an older client has claimed it. */
-const PASS_ON_MS = 1000;
 
 /** Serves the calls of one connection. They start in the order in which they were sent, and finish in any order. */
 export class Session {
@@ -159,7 +157,7 @@ export class Session {
   /** It is async, so that a call that is rejected immediately is not answered while `#startWaiting` is still running. */
   async #call(name: unknown, sent: unknown, stop: AbortController | null): Promise<unknown> {
     if (typeof name !== 'string' || !Object.hasOwn(CALLS, name)) {
-      const problem = `${JSON.stringify(name)?.slice(0, 64)} is unknown to the server, which may be an older version`;
+      const problem = `${JSON.stringify(name)?.slice(0, 64)} is unknown to the server`;
       throw new InvalidArgumentError('call', problem);
     }
     if (!Array.isArray(sent) || sent.length > 8) throw new InvalidArgumentError('arguments', 'must be an array of at most 8 values');
@@ -168,26 +166,19 @@ export class Session {
   }
 
   #run(name: CallName, args: readonly unknown[], stop: AbortController | null): Promise<unknown> {
-    if (name === 'claim') return this.#claim(args[0] as ClaimRequest, args[1] === true, stop);
+    if (name === 'claim') return this.#claim(args[0] as ClaimRequest, stop);
     if (name === 'onBroadcast')
       return this.#subscribe(args[0] as string, typeof args[1] === 'function' ? (args[1] as (text: string) => string) : undefined);
     return execute(this.host.storage, name, args);
   }
 
-  #claim(request: ClaimRequest, knowsCleanUps: boolean, stop: AbortController | null): Promise<unknown> {
+  #claim(request: ClaimRequest, stop: AbortController | null): Promise<unknown> {
     const { holder } = request;
     if (stop === null) throw new InvalidArgumentError('number', 'is in use by another claim');
     if (holder == null) throw new InvalidArgumentError('holder', 'is required');
     if (this.#claims.size > MAX_CLAIMS) throw new OrchdError('storage_busy', `a connection can have at most ${MAX_CLAIMS} waiting claims`);
     this.#hasClaimed = true;
-    const claimed = this.host.claims.claim({ ...request, holder, signal: stop.signal });
-    return knowsCleanUps ? claimed : claimed.then((jobs) => this.#withoutCleanUps(jobs));
-  }
-
-  /** A client of version 0.5.0 would run the handler of a job that has to clean up (R41). If a release fails, the lease expires instead. */
-  async #withoutCleanUps(jobs: readonly JobRecord[]): Promise<JobRecord[]> {
-    await Promise.allSettled(jobs.filter(({ cleanUp }) => cleanUp).map((job) => this.host.storage.release(job, { inMs: PASS_ON_MS })));
-    return jobs.filter(({ cleanUp }) => !cleanUp);
+    return this.host.claims.claim({ ...request, holder, signal: stop.signal });
   }
 
   async #subscribe(channel: string, rewrite = (text: string) => text): Promise<void> {

@@ -1,4 +1,3 @@
-import { checkAckBroadcast } from '../contract/ack-options.js';
 import { setDeadline } from '../contract/deadline.js';
 import type { BroadcastListener, ClaimRequest, JobRecord, Lease, StorageCapabilities, StorageEvent } from '../contract/index.js';
 import { hasCode, type StorageHealth } from '../contract/index.js';
@@ -53,7 +52,7 @@ export class StorageClient {
   /** True if the last server was healthy when it left, and another one is expected to follow it. */
   #isHandover = false;
   /** A server may not have noticed that these connections broke, and calls may still be on their way through them. */
-  #lostSessions: (string | undefined)[] = [];
+  #lostSessions: string[] = [];
   #reconnecting: Promise<void> | null = null;
   #onIdle: (() => void) | null = null;
 
@@ -78,9 +77,10 @@ export class StorageClient {
   async call(name: CallName, args: readonly unknown[]): Promise<unknown> {
     if (name === 'claim') return this.#claim(args[0] as ClaimRequest);
     if (name === 'onBroadcast') return this.#listen(args[0] as string, args[1] as BroadcastListener);
-    const value = await (name === 'ack' ? this.#ack(args) : this.#send(name, args));
+    const value = await this.#send(name, args);
     if (CALLS[name].ends) this.options.emit({ type: 'ended', id: typeof args[0] === 'string' ? args[0] : (args[0] as Lease).id });
-    return value === null && !NULLABLE.has(name) ? undefined : value;
+    // The `true` in the response to an ack is meant for clients of 1.1.0.
+    return name === 'ack' || (value === null && !NULLABLE.has(name)) ? undefined : value;
   }
 
   /** Call this while there is no connection, when this process has become the server. */
@@ -105,23 +105,14 @@ export class StorageClient {
     return this.#calls.add(outgoingCall(this.options.capabilities(), name, args));
   }
 
-  #ack(args: readonly unknown[]): Promise<unknown> {
-    const broadcast = checkAckBroadcast(args[2] ?? {});
-    const response = this.#send('ack', args);
-    if (broadcast === undefined) return response;
-    return response.then((isSent) => {
-      if (isSent !== true) this.#send('broadcast', [broadcast.channel, broadcast.text]).catch(() => undefined);
-    });
-  }
-
   /** An aborted claim resolves immediately. If the server has already taken jobs for it, they are released when its response arrives. */
   #claim({ signal, ...request }: ClaimRequest): Promise<JobRecord[]> {
     const number = this.#calls.nextNumber;
     const leaseMs = this.options.capabilities().leasesExpire ? request.leaseMs : 0;
     const holder = request.holder ?? [`${this.options.id}:${number}`, leaseMs];
     if (signal?.aborted) return Promise.resolve([]);
-    const knowsCleanUps = true;
-    const response = this.#send('claim', [{ ...request, holder }, knowsCleanUps]) as Promise<JobRecord[]>;
+    // Without the second argument, a server of 1.1.0 withholds the jobs that have to clean up.
+    const response = this.#send('claim', [{ ...request, holder }, true]) as Promise<JobRecord[]>;
     return new Promise((resolve, reject) => {
       const forget = (): boolean => {
         signal?.removeEventListener('abort', stop);

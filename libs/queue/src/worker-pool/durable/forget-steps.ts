@@ -32,7 +32,7 @@ export async function forgetSteps(storage: StorageAdapter, delivery: Delivery, f
   const plan = await awaitPlan(storage, delivery, retry);
   const calls = plan ? await readCalls(storage, job.id) : [];
   if (plan && calls.some(({ note }) => note === undefined || note.order > plan.lastOrder)) {
-    progress.log(`the retry from step ${stringify(plan.from)} forgot nothing, because an older worker had already continued the job`);
+    progress.log(`the retry from step ${stringify(plan.from)} forgot nothing, because another worker had already continued the job`);
   } else if (plan && job.cleanUp) {
     // The plan may be meant for the handler, if the job was cancelled after its retry. The clean-up needs the values of those steps.
     const failure = findFailure(calls, plan.from, 'cleanUp');
@@ -76,8 +76,8 @@ async function awaitPlan(
 /** Resolves with false if the operator's plan has arrived first. */
 function decideOnPlainRetry(storage: StorageAdapter, { id }: JobRecord, epoch: number): Promise<boolean> {
   return sendRetryRequest(storage, id, { epoch, plan: null }).catch((error: unknown) => {
-    // The job has too many signals, or a service of version 0.6.0 does not accept this one from a worker.
-    if (hasCode(error, 'conflict') || hasCode(error, 'forbidden')) return true;
+    // The job has too many signals.
+    if (hasCode(error, 'conflict')) return true;
     throw error;
   });
 }

@@ -72,7 +72,7 @@ async function statusError(response: IncomingMessage): Promise<OrchdError> {
   const advice =
     statusCode === 401
       ? "Set ORCHD_REMOTE_TOKEN to one of the service's tokens"
-      : 'The service must be orchd 0.3 or later without --role worker, and a proxy must forward the Upgrade and Connection headers';
+      : 'The service must run without --role worker, and a proxy must forward the Upgrade and Connection headers';
   return new RejectedError('storage_unavailable', `${status}. ${advice}`);
 }
 

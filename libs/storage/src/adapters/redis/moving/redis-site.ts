@@ -76,9 +76,8 @@ export function redisSite(options: RedisStorageOptions & { url: string; prefix: 
         options.warn?.('Redis denies CLIENT LIST, so make sure that no process still enqueues jobs in the source', {});
         return '';
       });
-      // Up to version 0.5.0, the name of a connection does not include its prefix, so it may belong to this one.
-      const found = [...list.matchAll(/ addr=(\S+) .*? name=orchd:(?:(\S+):)?\w+:commands .*? db=(\d+) /g)];
-      return found.flatMap(([, address, used = prefix, db]) => (used === prefix && Number(db) === target.db ? [address!] : []));
+      const found = [...list.matchAll(/ addr=(\S+) .*? name=orchd:(\S+):\w+:commands .*? db=(\d+) /g)];
+      return found.flatMap(([, address, used, db]) => (used === prefix && Number(db) === target.db ? [address!] : []));
     },
     source: () => new RedisStorageAdapter({ ...options, ignoresMarker: true }),
   };
