@@ -161,7 +161,7 @@ it(
 );
 
 const RUN_ACTIONS = ['cancel', 'run now', 'move', 'move back', 'prune', 'purge', 'deploy', 'wait'] as const;
-const PAUSE_ACTIONS = ['pause', 'pause and outage', 'resume', 'resume', 'older worker'] as const;
+const PAUSE_ACTIONS = ['pause', 'pause and outage', 'resume', 'resume', 'late enqueue'] as const;
 type Action = (typeof RUN_ACTIONS | typeof PAUSE_ACTIONS)[number];
 
 /** Acts on the next run of one schedule, and predicts from these actions which runs happen. */
@@ -197,7 +197,7 @@ class Operator {
       case 'resume':
         this.#isPaused = action === 'pause';
         return queue.schedules[action](`pay:${declared.name}`);
-      case 'older worker':
+      case 'late enqueue':
         return !state && !this.#changes.has(id) && queue.enqueue({ type: 'pay', id, runAt: at, payload: declared.payload });
       default:
         return state === 'delayed' && this.#changeJob(action);

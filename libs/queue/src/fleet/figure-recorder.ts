@@ -22,14 +22,14 @@ export interface FigureRow {
   done: number;
   /** Attempts of jobs or steps that failed, hung or timed out. */
   failed: number;
-  /** The id of the job that failed last. Version 0.5.0 does not write it. */
+  /** The id of the job that failed last. */
   failedJob?: string;
   died: number;
   /** How many of those jobs a handler discarded deliberately. */
   discarded?: number;
   /** The last characters of the ids that `diedOfFault` recorded. If there were too many, the last entry is empty and matches every id. */
   faultIds?: string[];
-  /** How many dead jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0, and up to version 0.6.0. */
+  /** How many dead jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0. */
   removed?: number;
   expired?: number;
   /** How many jobs failed and were cleaned up. */
@@ -37,7 +37,7 @@ export interface FigureRow {
   /** How many of those failures were not deliberate, and the error of the last one. */
   undoneFaults?: number;
   undoneError?: string;
-  /** The total time of `timedRuns` runs. Versions up to 0.7.0 record no times, so a sum can have more `runs`. */
+  /** The total time of `timedRuns` runs. Versions up to 0.7.0 stored no times, so a sum can have more `runs`. */
   ranMs?: number;
   timedRuns?: number;
   /** The longest silence of a run that then succeeded. */
@@ -54,9 +54,9 @@ export interface FigurePart {
   readonly minute: number;
   /** True if the process had workers, which means that its zeros are known. */
   readonly hasWorkers: boolean;
-  /** How many processes started their workers. Versions up to 0.6.0 do not write it. */
+  /** How many processes started their workers. */
   readonly starts?: number;
-  /** When the workers appeared, if the process had none in the minute before. Versions up to 1.0.0 do not write it. */
+  /** When the workers appeared, if the process had none in the minute before. */
   readonly startedAt?: number;
   readonly rows: readonly FigureRow[];
 }

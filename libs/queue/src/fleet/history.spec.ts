@@ -124,7 +124,7 @@ it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type'
   expect([p50Ms[i - 1], known[i - 1]]).toEqual([null, false]);
 });
 
-it('keeps the endings and the mean in the sums, and leaves the runs of older workers out of the mean', async () => {
+it('keeps the endings and the mean in the sums, and leaves runs without a stored time out of the mean', async () => {
   const { figures } = start();
   const minute = clock.wallMs() / MINUTE_MS;
   const rows = [{ ...MAIL, done: 5, failed: 0, died: 0, longestWaitMs: 0, runs: { 3: 5 } }];

@@ -44,19 +44,19 @@ export interface ProcessStatus {
   readonly isStopped: boolean;
   /** The first 250 queues that the process serves, with the settings from its code. An operator's overrides are not applied to them. */
   readonly queues: Readonly<Record<string, QueueWorkers>>;
-  /** The job types that the process claims. It is absent for HTTP workers, up to version 0.5.0, and if the list is too long. */
+  /** The job types that the process claims. It is absent for HTTP workers, and if the list is too long. */
   readonly types?: readonly string[];
   /** How many jobs the process is running. */
   readonly busy: number;
   /** The 20 jobs that have been running longest. */
   readonly running: readonly RunningJob[];
-  /** @internal It is absent if there are none, for HTTP workers, and up to version 0.6.0. */
+  /** @internal It is absent if there are none, and for HTTP workers. */
   readonly quietRuns?: readonly QuietRun[];
-  /** @internal It is absent if there are none, for HTTP workers, and up to version 0.11.0. */
+  /** @internal It is absent if there are none, and for HTTP workers. */
   readonly missingKeys?: readonly MissingKey[];
   /** The resident set size. */
   readonly memoryBytes: number | null;
-  /** How long a write to the storage has taken at least, in the last 10 seconds. Version 0.5.0 does not report it. */
+  /** How long a write to the storage has taken at least, in the last 10 seconds. */
   readonly storageLatencyMs?: number;
   /** For up to 20 queues that a handler of this process has paused with `RateLimited`, how many milliseconds of the wait were left. */
   readonly rateLimits?: Readonly<Record<string, number>>;
@@ -115,7 +115,7 @@ export interface HeartbeatRecord {
   readonly status: ProcessStatus;
   readonly missingAfterMs: number;
   readonly schedules?: DeclaredSchedule[];
-  /** It is absent for HTTP workers, up to version 0.9.0, and if it does not fit. */
+  /** It is absent for HTTP workers, and if it does not fit. */
   readonly options?: ReportedOptions;
 }
 

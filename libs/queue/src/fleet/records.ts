@@ -12,7 +12,7 @@ export const KINDS = {
 
 /** A message on this channel makes the processes read their orders again. */
 export const ORDERS_CHANNEL = 'fleet';
-/** This message on that channel makes them count their peers instead. Up to version 0.9.0, it is a message like any other. */
+/** This message on that channel makes them count their peers instead. */
 export const PEER_JOINED = 'joined';
 
 export interface ParsedRecord<T> {

@@ -29,7 +29,7 @@ export class BacklogRefresh {
     private readonly servesWorkers: () => boolean = () => false,
   ) {}
 
-  /** Never rejects, because counting must also work on a storage that is full, read-only or served by an older version. */
+  /** Never rejects, because counting must also work on a storage that is full or read-only. */
   async run(): Promise<void> {
     if (systemClock.monoMs() < this.#freshUntilMs) return;
     await (this.#running ??= waitAtMost(

@@ -123,7 +123,7 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
 async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
   const { context } = plan;
   const { states } = context;
-  // One scan covers all states, so it is linear, and it does not miss a job that moves between them. Older adapters index only `state`.
+  // One scan covers all states, so it is linear, and it does not miss a job that moves between them. A custom adapter may index only `state`.
   const query: ListQuery = { ...plan.query, limit: PAGE_SIZE, ...(states.length === 1 ? { state: states[0] } : { states }) };
   const { dryRun, limit = Infinity, cursor = '', signal, onPage } = options;
   const report: Mutable<BulkReport> = { count: 0, skipped: 0, asOf: context.asOf, nextCursor: cursor };

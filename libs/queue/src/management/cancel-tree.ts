@@ -13,7 +13,7 @@ const STOP_TIMEOUT_MS = 3000;
 /** Cancels one job. If the job is running, its worker emits the event once the handler has stopped. */
 export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: CancelOptions): Promise<JobRecord> {
   if (options?.dead) await assertNotSuperseded(storage, id);
-  // An older service or another adapter may ignore `states`, and no capability reveals a subclass that drops the option.
+  // An adapter may ignore `states`, and no capability reveals a subclass that drops the option.
   if (options?.states) assertInStates(await getTogether(storage, id), options.states);
   const job = await storage.cancel(id, options);
   if (job.state === 'cancelled') events.emitCancelled(storage, job);

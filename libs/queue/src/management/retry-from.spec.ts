@@ -165,7 +165,7 @@ it('rejects an unknown or nested step, and a job that was started over or delete
   await expect(retry('transfer')).rejects.toMatchObject({ code: 'not_found' });
 });
 
-it.each([undefined, '1 0 1 0 0 0'])('rejects a job with a step of an old version, whose note is %j', async (note) => {
+it.each([undefined, '1 0 1 0 0 0'])('rejects a job with a step that an old version stored, whose note is %j', async (note) => {
   const save = w.f.storage.save.bind(w.f.storage);
   jest.spyOn(w.f.storage, 'save').mockImplementationOnce((lease, name, text) => save(lease, name, text, { note }));
   await deadPayout();

@@ -5,7 +5,7 @@ const DAY_FIELD = 3;
 /** Matches the start of a step that has no end, such as the 5 in `5/15`. */
 const STEP_START = /(?<=^\+?|,)(\d+|[a-z]{3})(?=\/)/gi;
 
-/** Gives each step such as `5/15` an explicit range, which croner and orchd 0.6.0 require. The rest of the expression is unchanged. */
+/** Gives each step such as `5/15` an explicit range, which croner requires. The rest of the expression is unchanged. */
 export function expandShortSteps(cron: string): string {
   const count = cron.trim().split(/\s+/).length;
   if (count !== 5 && count !== 6) return cron;

@@ -37,7 +37,7 @@ export function isReserved(name: string): boolean {
 export type DeliveryStamp = Partial<Pick<JobRecord, 'epoch' | 'starts' | 'releases'>> & { readonly failedAt?: number };
 
 /**
- * Whether an operator has retried the job between that delivery and this one (W4). A process before version 0.6.0 leaves no mark, but every
+ * Whether an operator has retried the job between that delivery and this one (W4). Versions before 0.6.0 stored no mark, but every
  * retry resets the counters, which shows until they have caught up.
  *
  * @param mark the text of `RESERVED.retried`
@@ -102,7 +102,7 @@ export const AWAITED_ENTRY = 'orchd:awaited';
 interface AwaitedMark {
   /** The states in which the job is to be removed. */
   readonly removedWhen: readonly string[];
-  /** Version 0.4.0 writes no waiter. */
+  /** It is absent on a shared storage without shared records, and in the marks that version 0.4.0 stored. */
   readonly waiter?: { readonly token: string; readonly keepMs: number };
 }
 

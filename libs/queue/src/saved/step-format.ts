@@ -7,7 +7,6 @@ import { isReserved } from './reserved.js';
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
 export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';
 
-/** Older versions take a kind that they do not know for a step that no handler asks for. */
 export type StoredKind = StepKind | 'failure' | 'attempts' | 'version';
 
 export interface Phased {
@@ -28,7 +27,7 @@ export interface SuspendedState extends Phased {
   readonly until?: number;
   /** The delivery that released the job for this wait, or in which a failure became final. */
   readonly epoch?: number;
-  /** The job's counters in that delivery. Workers before version 0.5.0 rely on them. */
+  /** The job's counters in that delivery. They identify it in the values of versions before 0.5.0, which have no epoch. */
   readonly starts?: number;
   readonly releases?: number;
 }
@@ -90,7 +89,7 @@ const KEY = /^(step|sleep|children|signal|cursor|failure|attempts|version)([:#])
 /** The note of a value that a retry from a step has forgotten. A storage can replace a value, but cannot delete it. */
 export const FORGOTTEN = 'forgotten';
 
-/** Workers up to version 0.6.0 ignore the note. The text of a step is not JSON, so their call fails instead of skipping the step. */
+/** The text of a forgotten step is not JSON, so that it cannot be mistaken for a result. */
 export function forgottenText({ key, kind, name }: Pick<Step, 'kind' | 'name'> & { readonly key: string }): string {
   return key.startsWith(CULPRIT_PREFIX) ? culpritValue(name).text : stepText(name, kind === 'step' ? FORGOTTEN : '');
 }
@@ -113,17 +112,14 @@ export function stepText(name: string, json: string): string {
 /** Starts the key of a value whose note records when a step last failed an attempt of its job, or was interrupted by a shutdown. */
 export const CULPRIT_PREFIX = 'failure#culprit:';
 
-/** The value has the form of a forgotten failure, which every version ignores. */
+/** The value has the form of a forgotten failure, which a replay ignores. */
 export function culpritValue(name: string): { key: string; text: string } {
   return { key: CULPRIT_PREFIX + hash('sha256', stringify(name), 'base64url'), text: `${stringify(name)}\n` };
 }
 
 const FAILED_CALL = 'failed:';
 
-/**
- * The value of a `ctx.children` call whose failure the handler has acted on. Workers up to version 0.6.0 do not replay that failure, and would
- * enqueue the children after the undo. The text is not JSON, so their call fails instead.
- */
+/** The value of a `ctx.children` call whose failure the handler has acted on. A retry from a step needs it, even if the call enqueued nothing. */
 export function failedChildrenValue(name: string, json = ''): { key: string; text: string } {
   return { key: stepKey('children', name), text: stepText(name, FAILED_CALL + json) };
 }

@@ -1,4 +1,4 @@
-// The times of a step are stored in the note of its saved value. They need no write of their own, and version 0.3.0 does not see them.
+// The times of a step are stored in the note of its saved value, so they need no write of their own.
 
 /** When a step or a wait happened. Timestamps are in epoch milliseconds, by the storage's clock. */
 export interface StepNote {
@@ -11,7 +11,7 @@ export interface StepNote {
   readonly order: number;
   readonly startedAt: number;
   readonly savedAt: number;
-  /** Only the outcomes of steps have a place, and only since version 0.5.0. */
+  /** Only the outcomes of steps have a place. Versions before 0.5.0 stored none. */
   readonly place?: StepPlace | undefined;
   /** Why a step was stopped, if it did not fail by itself. */
   readonly stoppedBy?: StepStop | undefined;

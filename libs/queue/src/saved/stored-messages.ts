@@ -3,7 +3,7 @@
 const EXPIRED = /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/;
 const FAILED_STEP = /^step '(.*?)' failed after \d+ attempts?/;
 
-/** An expiry has no error code of its own, because version 0.3 could not read a new one. */
+/** An expiry has no error code of its own, so it is recognized by this message. */
 export function expiredMessage(waitedMs: number): string {
   return `expired: it had not started ${waitedMs} ms after it was due (expireAfterMs)`;
 }

@@ -203,7 +203,7 @@ describe('Declared schedules', () => {
     await until(async () => (await ids()).includes(SECOND), 'that of the next');
   });
 
-  it('put their job back within a minute when a process of an old version has removed it', async () => {
+  it('put their job back within a minute when a process with another version of the schedule has removed it', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
     await start(another({ nightly: { cron: '0 4 * * *' } }));
@@ -261,7 +261,7 @@ describe('Declared schedules', () => {
     expect(changeRecord).toHaveBeenCalledWith(expect.objectContaining({ kind: 'cancelled-run', name: FIRST, durable: true }));
   });
 
-  it('cancel a run again that an older worker has enqueued after pruning', async () => {
+  it('cancel a run again that has got a second job after pruning', async () => {
     await start(another(NIGHTLY));
     await fixture.queue.cancel(FIRST);
     await fixture.storage.forget(FIRST);

@@ -319,13 +319,13 @@ export class DeclaredScheduler extends NotifiedService {
     return this.clock.wallMs() - runAt > ON_TIME_MS && (isSeen || this.storage.capabilities.shared);
   }
 
-  /** Resolves with whether the schedule is paused. A worker of version 0.7.0 or earlier enqueues its runs anyway. */
+  /** Resolves with whether the schedule is paused. It cancels a job that a worker was enqueuing at the time of the pause. */
   async #keepPaused(plan: Plan, id: string): Promise<boolean> {
     const isPaused = await this.#pauses.has(plan.name);
     if (isPaused && !plan.isPauseLogged) this.log.warn(`schedule '${plan.name}': it is paused, and does not run until it is resumed`);
     plan.isPauseLogged = isPaused;
     if (!isPaused || !isAsPlanned(await this.storage.get(id))) return isPaused;
-    // The cancelled job stays, so that the older worker cannot enqueue it again.
+    // The cancelled job stays, so that a worker that has not seen the pause yet cannot enqueue it again.
     await this.#cancel(id);
     if (await this.#pauses.has(plan.name)) return true;
     // The schedule was resumed in the meantime, so the run needs a new job.
@@ -333,7 +333,7 @@ export class DeclaredScheduler extends NotifiedService {
     return false;
   }
 
-  /** Resolves with whether the run has a record. A worker of version 0.6.0 or earlier enqueues such a run again after pruning. */
+  /** Resolves with whether the run has a record. It cancels a second job that was enqueued for such a run after the first was removed. */
   async #keepCancelled(id: string): Promise<boolean> {
     const createdAt = await this.#cancelled.find(id);
     if (createdAt === null) return false;

@@ -328,7 +328,7 @@ describe('A stored schedule with a start or an end', () => {
     expect(await schedules.put('a', { ...HOURLY, maxRuns: 3, startAt: at(9) })).toMatchObject({ runCount: 0, nextAt: at(9) });
   });
 
-  it('has a stored type that 0.3.0 cannot run, and corrects a next run that 0.3.0 has chosen', async () => {
+  it('has a stored type with a suffix, and corrects a next run that 0.3.0 has stored', async () => {
     await (await start()).put('a', { ...HOURLY, startAt: at(3) });
     const { text } = (await storage.schedules({ name: 'a' }))[0]!;
     const request = { type: 'report (needs a newer orchd)', payload: null, meta: {}, everyMs: HOUR, missed: 'one', startAt: at(3) };

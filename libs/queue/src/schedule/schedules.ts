@@ -159,7 +159,7 @@ export class Schedules {
 
   /**
    * Stops the schedule from enqueuing jobs until it is resumed. For a schedule that is declared in code, it also deletes the next job, unless
-   * that job is due or was moved. Such a pause survives deploys, but workers of version 0.7.0 or earlier ignore it. Rejects with `not_found`,
+   * that job is due or was moved. Such a pause survives deploys. Rejects with `not_found`,
    * or with `invalid_argument` if the schedule has a next run, and only other running workers have its encryption key.
    */
   pause(name: string): Promise<Schedule> {

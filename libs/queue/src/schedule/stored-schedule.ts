@@ -54,10 +54,7 @@ const MAX_MISSED = 100;
 const MAX_REQUEST_LENGTH = 16_384;
 /** A run that is later than this counts as missed, and its schedule is overdue. */
 export const ON_TIME_MS = 60_000;
-/**
- * orchd 0.3.0 would ignore `startAt` and `endAt`, so the stored type of such a schedule has this suffix. No handler can have that type, and
- * an older process therefore leaves the schedule to the newer ones.
- */
+/** The stored type of a schedule with `startAt` or `endAt` has this suffix. It is part of the format, and no handler can have such a type. */
 const WINDOW_SUFFIX = ' (needs a newer orchd)';
 
 /** Validates a request and normalizes it, so that equivalent requests compare equal. Throws `invalid_argument` with the field. */
@@ -73,7 +70,7 @@ export function checkedRequest(request: ScheduleRequest): ScheduleRequest {
     throw new InvalidArgumentError('missed', `must be 'one', 'none' or an integer 1..${MAX_MISSED}`);
   payloadText(payload);
   const timing = cron === undefined ? { everyMs } : { cron: portableCron(cron).trim().split(/\s+/).join(' '), timeZone: timeZone ?? 'UTC' };
-  // An option that has its default is omitted, so that orchd 0.2.0 can still run the schedule.
+  // An option that has its default is omitted, so that equivalent requests have the same text.
   const options = { ...jobOptionsOf(request), overlap: overlap === 'skip' ? overlap : undefined, maxRuns, ...windowOf(request) };
   const text = JSON.stringify({ type, queue, payload, meta, ...timing, missed, ...options });
   if (text.length > MAX_REQUEST_LENGTH)
@@ -108,7 +105,7 @@ export function decodeSchedule({ name, text }: ScheduleRecord): StoredSchedule {
   return {
     ...schedule,
     request: { ...request, type: request.type.replace(WINDOW_SUFFIX, '') },
-    // If orchd 0.3.0 has resumed the schedule, it has chosen the next run without regard to the window.
+    // When version 0.3.0 resumed a schedule, it stored a next run without regard to the window.
     nextAt: nextAt === null ? null : nextRunAt(request, nextAt - 1),
   };
 }

@@ -25,7 +25,7 @@ import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
 
 /** How far a tick looks ahead while schedules are coming due, after a failure, and while broadcasts do not arrive. */
 const BUSY_POLL_MS = 1000;
-/** How far it looks ahead otherwise. It still polls, because a broadcast can be lost and orchd 0.2.0 sends none. */
+/** How far it looks ahead otherwise. It still polls, because a broadcast can be lost. */
 const IDLE_POLL_MS = 15_000;
 /** How many schedules are handled before yielding to the event loop. Thousands may be due at midnight. */
 const BATCH_SIZE = 100;

@@ -56,7 +56,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
     this.#faults.set(verb, () => Promise.reject(error));
   }
 
-  /** Behaves like an adapter that was written before claims could filter by type. */
+  /** Behaves like an adapter without the `types` capability. */
   ignoreTypes(): void {
     this.capabilities = { ...this.capabilities, types: false };
   }

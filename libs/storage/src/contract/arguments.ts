@@ -226,7 +226,7 @@ function checkScheduleText(field: string, text: string): void {
   if (text === '') throw new InvalidArgumentError(field, 'must not be empty');
 }
 
-/** Returns true if the change stores a schedule that orchd 0.2.0 could not run correctly, so that the storage must raise its format. */
+/** Returns true if the change stores a schedule with options or a name that version 0.2.0 did not store, so that the storage must raise its format. */
 export function isExtendedSchedule({ name, next, isExtended = false }: ScheduleChange): boolean {
   return next !== null && (isExtended || !QUEUE_PATTERN.test(name));
 }

@@ -46,7 +46,7 @@ export class OrchdError extends Error {
 
 /** Reports invalid input. `field` is the name of the argument as the caller wrote it. */
 export class InvalidArgumentError extends OrchdError {
-  /** The message without the field, such as `must be a string`. It is missing if an adapter's older copy of orchd created the error. */
+  /** The message without the field, such as `must be a string`. */
   readonly problem?: string;
 
   static override [Symbol.hasInstance](value: unknown): boolean {
@@ -68,7 +68,7 @@ export class InvalidArgumentError extends OrchdError {
   }
 }
 
-/** Returns the error's `problem`. The storage stream and older copies of this package supply only the field and the message. */
+/** Returns the error's `problem`. The storage stream supplies only the field and the message. */
 export function problemOf({ field, message, problem }: Pick<InvalidArgumentError, 'field' | 'message' | 'problem'>): string {
   return problem ?? (message.startsWith(`${field}: `) ? message.slice(field.length + 2) : message);
 }

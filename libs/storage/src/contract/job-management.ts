@@ -22,7 +22,7 @@ export interface JobUpdate {
 
 /** Makes a change depend on the job's state. */
 export interface StatesOption {
-  /** Rejects with `conflict`, and changes nothing, unless the job is in one of these states (R43). An older storage ignores this option. */
+  /** Rejects with `conflict`, and changes nothing, unless the job is in one of these states (R43). A custom adapter may ignore this option. */
   readonly states?: readonly JobState[];
 }
 

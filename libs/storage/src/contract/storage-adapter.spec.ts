@@ -22,14 +22,14 @@ class FailingAdapter extends MemoryStorageAdapter {
   }
 }
 
-/** An adapter that was written before adapters could report their backlog. */
-class OlderAdapter extends MemoryStorageAdapter {
+/** An adapter that relies on the defaults for its backlog. */
+class CoreAdapter extends MemoryStorageAdapter {
   protected override doBacklog(): Promise<Backlog[]> {
-    return (StorageAdapter.prototype as unknown as OlderAdapter).doBacklog.call(this);
+    return (StorageAdapter.prototype as unknown as CoreAdapter).doBacklog.call(this);
   }
 
   protected override doPendingJobs(withinMs: number): Promise<PendingJobs> {
-    return (StorageAdapter.prototype as unknown as OlderAdapter).doPendingJobs.call(this, withinMs);
+    return (StorageAdapter.prototype as unknown as CoreAdapter).doPendingJobs.call(this, withinMs);
   }
 }
 
@@ -48,7 +48,7 @@ describe('StorageAdapter', () => {
     'with the default backlog implementation: %s',
     async (_, kitCase) => {
       const clock = new ManualClock();
-      const adapter = new OlderAdapter({ clock });
+      const adapter = new CoreAdapter({ clock });
       const create = () => ({ adapter, advance: async (ms: number) => clock.advance(ms), dispose: () => adapter.close() });
       expect(await runCase(kitCase, { create })).toBe(true);
     },

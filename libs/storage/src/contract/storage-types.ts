@@ -222,13 +222,13 @@ export interface ListQuery extends JobFilters {
    */
   readonly patienceMs?: number;
   /**
-   * @internal Stops a scan in the order `oldest` at the first id that is not below this string. Adapters and older services may ignore it,
+   * @internal Stops a scan in the order `oldest` at the first id that is not below this string. Adapters may ignore it,
    * so the caller must still check the ids.
    */
   readonly beforeId?: string;
   /**
    * @internal Allows a short page once its payloads and results have about this many bytes. The page then has at least one job, and its cursor
-   * continues the list. Adapters and older services may ignore it.
+   * continues the list. Adapters may ignore it.
    */
   readonly maxBytes?: number;
 }
@@ -280,7 +280,7 @@ export interface ScheduleChange {
   readonly expected: string | null;
   /** The new value, or null to delete the schedule. */
   readonly next: Omit<ScheduleRecord, 'name'> | null;
-  /** Set this if the new text has options that orchd 0.2.0 would ignore. The storage then raises its format, so that 0.2.0 cannot open it. */
+  /** Marks a text with options beyond the basic ones, for which the built-in storages raise their format. Other adapters can ignore it. */
   readonly isExtended?: boolean;
 }
 

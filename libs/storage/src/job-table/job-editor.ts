@@ -6,7 +6,7 @@ import type { JobStore } from './job-store.js';
 import { needsSlot, type Reconciler } from './reconciler.js';
 import { applyCleanUpRequest, isFinal } from './transitions.js';
 
-/** Retries and updates jobs (R28, R29). A change that 0.2.0 has no event for is stored as a copy of the job, which every version reads. */
+/** Retries and updates jobs (R28, R29). A change that has no event of its own is stored as a copy of the job. */
 export class JobEditor {
   readonly #options = new KnownOptions();
 

@@ -237,7 +237,7 @@ export class JobTable {
   // Operators -----------------------------------------------------------------------------------------------------------------------
 
   /**
-   * Returns null if the cancellation was already requested. A job that has to clean up is stored as a copy, which 0.5.0 fails to read, and
+   * Returns null if the cancellation was already requested. A job that has to clean up is stored as a copy, and
    * the caller must then promote it (R41). Throws `not_found` or `already_finished`.
    */
   cancel(id: string, now: Now, force = false): Events.CancelEvent | Events.PutEvent | null {

@@ -48,7 +48,7 @@ export class PauseTable {
     return this.#pauses.delete(queue) ? this.toEvent() : null;
   }
 
-  /** Returns null until a queue has been paused, so that older versions can read the log. */
+  /** Returns null until a queue has been paused. */
   toEvent(): PauseEvent | null {
     if (!this.#wasUsed) return null;
     const pauses = [...this.#pauses];

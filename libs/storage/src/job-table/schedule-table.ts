@@ -13,7 +13,7 @@ class ScheduleEntry implements StandaloneEntry {
   segment = 0;
   recordBytes = 0;
   isDeleted = false;
-  /** Once set, it stays set, so that advancing a schedule cannot make it readable for 0.2.0 again. */
+  /** Once set, it stays set until the schedule is deleted. */
   isExtended = false;
   readonly order = 0;
   index = 0;

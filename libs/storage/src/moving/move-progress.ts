@@ -13,7 +13,7 @@ export interface MoveProgress {
   readonly conflicts: ReadonlySet<string>;
 }
 
-/** Version 0.6.0 treats a move as finished if the name of a record starts with `begunAt`, so these names start differently. */
+/** The record that is named `begunAt` marks a finished move. These records describe an unfinished one. */
 const partialName = (begunAt: string): string => `partial ${begunAt}`;
 const conflictName = (begunAt: string, id: string): string => `conflict ${begunAt} ${id}`;
 

@@ -174,7 +174,7 @@ describePlaces('Moving and swapping', (places) => {
       await places.use(to, (storage) => storage.enqueue(idsOf(2).map((id) => ({ ...JOB, id }))));
       expect(await migrate({ from, to })).toMatchObject({ imported: 1, taken: idsOf(2) });
       expect(await repeatWithout('job-3', 'job-2')).toMatchObject({ imported: 1, taken: ['job-1'] });
-      // Version 0.6.0 would take such a record for a finished move.
+      // Such a record would mark a finished move.
       const { begunAt } = (await (await siteOf(from)).marker())!;
       expect(await places.use(to, (storage) => storage.listRecords('migration', { prefix: begunAt }))).toEqual([]);
       expect(await repeatWithout('job-2', 'job-1')).toMatchObject({ imported: 1, taken: [] });

@@ -2,7 +2,7 @@ import path from 'node:path';
 import { OrchdError, type StorageAdapter } from '../contract/index.js';
 import type { ResolvedStorageSettings } from '../settings/storage.settings.js';
 
-/** A marked server adds this to its format version, so that older versions of orchd do not start on it either. */
+/** A marked server adds this to its format version, so that the check of the format also detects the marker. */
 export const MIGRATED_VERSIONS = 1000;
 
 /** Records where the jobs of a storage were moved, or are being moved. */

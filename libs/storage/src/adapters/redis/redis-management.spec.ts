@@ -23,7 +23,7 @@ describeRedis('managing jobs on Redis', () => {
     await eventually(async () => expect(await redis.space.keys('record*')).toEqual([]));
   });
 
-  it('keeps format 4 for everything that version 0.2.0 reads correctly', async () => {
+  it('keeps format 4 until a feature of format 5 is used', async () => {
     const [first, second] = [await add(adapter), await add(adapter), await add(adapter)];
     await adapter.cancel(first);
     await adapter.redrive(first);

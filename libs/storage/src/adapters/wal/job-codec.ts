@@ -7,7 +7,7 @@ import { copied, IN_JSON, PAYLOAD_SEPARATOR, PLAIN, unreadable } from './record-
 interface NamedFields extends Omit<JobExtras, 'meta'> {
   waitsFor?: WaitReason;
   awaitedSignal?: string;
-  /** It is stored outside of `group`, where 0.3.0 would ignore it and run the job without its rate. */
+  /** It is stored outside of `group`, because a reader fails on an unknown named field but ignores an unknown member of one. */
   groupRate?: GroupRate;
   parentCreatedAt?: number;
   parentDeleted?: true;
@@ -117,7 +117,7 @@ function encodeHistory(entry: JobEntry): string {
   return JSON.stringify(earlierErrors === null ? [...counters, ...rest] : [...counters, ...rest, earlierErrors]);
 }
 
-/** Returns undefined if a `j` record can hold the job, which keeps the log readable for older versions. */
+/** Returns undefined if a `j` record can hold the job. */
 function namedFieldsOf({ keys, waitsFor, timer }: JobEntry): NamedFields | undefined {
   if (waitsFor === undefined && NAMED_EXTRAS.every((field) => keys?.[field] === undefined)) return undefined;
   const named: JobExtras & NamedFields = copyExtras(keys ?? {}, { waitsFor });

@@ -8,14 +8,14 @@ export const RECORDS_NAME = 'RECORDS';
 const CRC_DIGITS = 8;
 const LINE_FEED = 0x0a;
 const MIB = 1024 * 1024;
-/** Version 0.4 reads the file into one string, which holds at most 512 MiB. The rest of that is reserved for records that last. */
+/** The whole file is kept in memory. Above this size, it accepts only records that last. */
 const MAX_BYTES = 448 * MIB;
 const LASTING_MS = 3_600_000;
 
 type Fields = [kind: string, name: string, text: string, writtenAt: number, ttlMs: number | null];
 
 /**
- * The durable shared records of a data directory. They are kept outside the log, so that older versions can still open it (R32). Changes are
+ * The durable shared records of a data directory. They are kept outside the log (R32). Changes are
  * appended, and the last line of a record counts.
  */
 export class RecordsFile implements RecordStore {
@@ -82,7 +82,7 @@ export class RecordsFile implements RecordStore {
     return this.#flush();
   }
 
-  /** Appends a record that has long expired, which every version reads as a deletion. */
+  /** Appends a record that has long expired, which is read as a deletion. */
   delete(kind: string, name: string): Promise<void> {
     this.#dropLine(keyOf(kind, name));
     this.#add({ kind, name, text: '', writtenAt: 0, ttlMs: 1 });

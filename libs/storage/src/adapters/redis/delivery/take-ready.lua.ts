@@ -25,7 +25,7 @@ local has_parked_a_job = false
 local types, types_digest, wanted_by_options = nil, nil, {}
 local function select_types(names)
   if names == types then return end
-  -- Older versions scan past jobs that are hidden from them, so their positions must not be shared.
+  -- The digest includes the highest known format, because a process scans past the jobs of higher formats.
   types, types_digest, wanted_by_options = names, names and redis.sha1hex('${CLEAN_UP_FORMAT_VERSION}' .. names), {}
 end
 
@@ -68,7 +68,7 @@ local function unread_after(stream, entries, last)
   redis.call('XGROUP', 'SETID', stream, CONSUMER_GROUP, entries[last][1])
 end
 
--- An older process knows nothing of slots, so it can make a job of a group ready without one.
+-- Version 0.2.0 could leave a job of a group ready without a slot.
 local function return_to_wait_queue(stream, entry, job)
   drop_stale(stream, entry, job)
   job.options = options_of(job.key, job.new)

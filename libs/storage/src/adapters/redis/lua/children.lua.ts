@@ -20,7 +20,7 @@ export const CHILDREN = lazyModule(
 local parents, parents_to_check = {}, {}
 
 -- The kind is "steps" or "outcomes". A sorted set of the names allows reading the values page by page. A note is in the same
--- hash but not among the names, so older versions delete it with the job and never read it.
+-- hash but not among the names, so it is deleted with the job and never read as a value.
 local function save_value(kind, owner, name, value, note)
   local key, has_note = composed_key(kind, owner), note and note ~= ''
   if has_note then redis.call('HSET', key, name, value, '\\n' .. name, note) else redis.call('HSET', key, name, value) end

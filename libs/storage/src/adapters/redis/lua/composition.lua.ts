@@ -18,7 +18,7 @@ local function saved_keys(owner)
 end
 `;
 
-/** Raises the format version, which stops older processes. A script must do this before it stores anything that they would misread. */
+/** Raises the format version. A script must do this before it stores anything of a higher format, because other scripts skip those keys until then. */
 export const RAISE_FORMAT = `
 local raised_to = ${FORMAT_VERSION}
 local function raise_format(version)

@@ -160,7 +160,7 @@ local function mark_due_groups()
   end
 end
 
--- Returns false if the job is not parked, which means that it was deleted manually or changed by an older process.
+-- Returns false if the job is not parked, which means that it was deleted manually, or that version 0.2.0 left a stale entry.
 local function admit(group, id)
   local key = JOB .. id
   local found = redis.call('HMGET', key, 'is', 'waits', 'new', 'rate')

@@ -45,11 +45,11 @@ export const probe = script(
   [NAMES, CLOCK],
   `
 local format = redis.call('HMGET', FORMAT, 'version', 'probed', 'probed5', 'counting')
--- Versions before 0.5.0 do not write "counting", and do not keep the counters either.
+-- Versions before 0.5.0 stored neither "counting" nor the counters.
 if format[2] and format[2] ~= format[4] then redis.call('HSET', FORMAT, 'uncounted', format[2]) end
 local version = tonumber(format[1]) or 0
 if version >= ${COMPOSED_FORMAT_VERSION} and version <= ${CLEAN_UP_FORMAT_VERSION} then
-  -- An older process writes only "probed". It stops after that probe, but may have changed jobs without updating their groups or parents.
+  -- Versions before 0.3.0 stored only "probed", and may have changed jobs without updating their groups or parents.
   if (format[2] or '') ~= format[3] then redis.call('HDEL', FORMAT, 'audited') end
   redis.call('HSET', FORMAT, 'probed5', NOW)
 end

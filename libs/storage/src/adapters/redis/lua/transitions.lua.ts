@@ -85,7 +85,7 @@ local function record_error(job, fields, code, message, location)
   clear_text(job, 'e')
   put(fields, 'err', code)
   put(fields, 'err_at', NOW)
-  -- The location has its own timestamp, because version 0.1.0 replaces an error without replacing the location.
+  -- The location has its own timestamp, because version 0.1.0 replaced an error without replacing the location.
   put(fields, 'w', location or '')
   put(fields, 'w_at', NOW)
   put_field(fields, job.id, 'e', message)

@@ -5,17 +5,17 @@ import { COUNT_ENTRIES } from './read.lua.js';
 
 export const RECOUNT_STEP = 1000;
 
-/** A process probes within a second of a write. This long after the last probe of an older version, its changes are assumed to be over. */
-const OLDER_VERSION_MS = 10_000;
+/** A process probes within a second of a write. This long after the last probe that did not write `counting`, the uncounted changes are assumed to be over. */
+const UNCOUNTED_MS = 10_000;
 
 export const COUNTERS = `
 local COUNTS, STATES = NS .. 'counts', { 'delayed', 'done', 'dead', 'cancelled' }
 
--- Returns the fields of "counts", or nil if they disagree with the sets or an older version may have changed jobs since they were built.
-local function trusted_counters(ignores_older_versions)
+-- Returns the fields of "counts", or nil if they disagree with the sets or a version before 0.5.0 has stored jobs since they were built.
+local function trusted_counters(ignores_uncounted)
   local format = redis.call('HMGET', FORMAT, 'probed', 'counting', 'uncounted', 'recounted')
-  local older_at = format[1] ~= format[2] and format[1] or format[3]
-  if older_at and not ignores_older_versions and tonumber(format[4] or 0) < older_at + ${OLDER_VERSION_MS} then return nil end
+  local uncounted_at = format[1] ~= format[2] and format[1] or format[3]
+  if uncounted_at and not ignores_uncounted and tonumber(format[4] or 0) < uncounted_at + ${UNCOUNTED_MS} then return nil end
   local flat, counters, sums = redis.pcall('HGETALL', COUNTS), {}, {}
   if flat.err then return nil end
   for at = 1, #flat, 2 do
@@ -79,7 +79,7 @@ export const readCounters = script(
  * Performs one step of rebuilding the counters, and starts the rebuild if they cannot be trusted. Jobs keep changing between the steps, and
  * any process can perform the next one.
  *
- * - Arguments: as for `readCounters`, and 1 in a caller's first step. Only that step restarts because of an older version.
+ * - Arguments: as for `readCounters`, and 1 in a caller's first step. Only that step restarts because of uncounted changes.
  * - Reads: the same keys, and the hashes of the examined jobs.
  * - Writes: `counts`, and `recounted` in `fmt`.
  * - Reply: as for `readCounters`.

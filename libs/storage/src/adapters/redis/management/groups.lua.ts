@@ -75,8 +75,8 @@ reconcile()
 );
 
 /**
- * Finds the largest groups of a queue. An index of their sizes would slow down every job of a group, and older versions would not maintain
- * it. The script samples the queue's parked jobs instead, so the larger a group is, the more likely it is found. Its counts are exact.
+ * Finds the largest groups of a queue. An index of their sizes would slow down every job of a group. The script samples
+ * the queue's parked jobs instead, so the larger a group is, the more likely it is found. Its counts are exact.
  *
  * - Arguments: the queue, the key (empty for any), and the number of groups.
  * - Reads: `delayed`, the hashes of the sampled jobs, and the keys of their groups and of the paused groups.

@@ -32,7 +32,7 @@ type Rejection = 'missing' | 'other_state' | 'emptied' | 'cleaned_up' | 'waits_f
 type ActionReply = JobReply | JobState | Rejection | 'deleted' | 'stored' | 'repeated';
 
 const PRUNE_STEP = 250;
-/** A process with other rules, or of an older version, can keep invalidating the sets of the rules. The next call then tries again. */
+/** A process with other rules can keep invalidating the sets of the rules. The next call then tries again. */
 const MAX_RESTARTS = 2;
 
 /**

@@ -33,8 +33,8 @@ end
 
 /**
  * Redis has one set of finished jobs per state, so limits per queue need a copy that is split by rule. Only pruning extends that copy, which
- * keeps it off the path of a job. It always holds the oldest jobs of each state, so its size is the rank at which to continue. An import or an
- * older version can break that rule, and the copy is then built again.
+ * keeps it off the path of a job. It always holds the oldest jobs of each state, so its size is the rank at which to continue. An import or a
+ * deletion that bypasses the copy can break that rule, and the copy is then built again.
  */
 const RULE_SETS = `${RULE_SET}
 local STATES, KEPT_RULES = { 'done', 'cancelled', 'dead' }, NS .. 'kept-rules'

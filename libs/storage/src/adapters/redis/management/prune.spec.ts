@@ -15,7 +15,7 @@ describeRedis('the sets of the retention rules', () => {
     return adapter;
   }
 
-  it('do not count a job that an older version has deleted', async () => {
+  it('do not count a job that was deleted without updating them', async () => {
     const adapter = await withThreeSortedJobs();
     await redis.server.do('zrem', redis.space.key('done'), 'c');
     await redis.server.do('del', redis.space.key('j:c'));

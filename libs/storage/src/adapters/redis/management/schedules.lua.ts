@@ -6,7 +6,7 @@ import { NAMES, SLICES, REJECT_MIGRATED } from '../lua/prelude.lua.js';
 /** How many names one call examines. Up to this many due schedules are listed at once. */
 const NAMES_STEP = 2000;
 
-/** Version 0.2.0 does not maintain the index of names, so the index only exists once there are more schedules than that version allows. */
+/** The index of names belongs to format 5, and exists only once there are more schedules than format 4 allows. */
 const SCHEDULE_KEYS = `
 local SCHEDULES, DUE, SCHEDULE_NAMES = NS .. 'schedules', NS .. 'schedules-due', NS .. 'schedule-names'
 

@@ -8,7 +8,7 @@ end
 `;
 
 /**
- * The part of the `repair` script that handles groups, unique keys and children. It also completes what an older process left undone when
+ * The part of the `repair` script that handles groups, unique keys and children. It also completes what version 0.2.0 left undone when
  * it changed such a job. It never admits or wakes a job, because the indexes are incomplete until all hashes have been scanned.
  */
 export const REPAIR_COMPOSED = `${CLOSE_FINISHED_CHILD}

@@ -2,11 +2,11 @@ import type { BackoffBounds, MovedJob } from '../../../contract/index.js';
 
 /** The format of a new namespace, which KEYS.md describes. Nothing in this file can change without a new version. */
 export const FORMAT_VERSION = '4';
-/** The format from the first use of a feature that version 0.2.0 would misread, such as groups or timed pauses. */
+/** The format from the first use of a feature such as groups or timed pauses. */
 export const COMPOSED_FORMAT_VERSION = '5';
-/** The format from the first use of a feature that version 0.3.0 would misread: the time of a group, or a signal. */
+/** The format from the first use of the time of a group, or of a signal. */
 export const HOLDS_FORMAT_VERSION = '6';
-/** The format from the first cancellation that needs a clean-up, which version 0.5.0 would skip. */
+/** The format from the first cancellation that needs a clean-up. */
 export const CLEAN_UP_FORMAT_VERSION = '7';
 
 /** The scores in the tally of a job's finished children. */
@@ -47,9 +47,8 @@ const cache = new Map<string, JobOptions>();
 /**
  * Returns the queue and the type, followed by all six numbers unless they are all implied. Queues and types cannot contain spaces.
  *
- * The type of a job with a group or a parent is prefixed with `+`. Workers of older versions never ask for such a type, so they cannot run
- * the job in the second before they notice format 5. For format 6, `++` does the same for a job with a rate or with signals. For
- * format 7, `++!` does it for a job with a clean-up.
+ * The type of a job with a group or a parent is prefixed with `+`, by which the plain path recognizes the jobs that it must leave alone. The
+ * prefix is `++` for a job with a rate or with signals (format 6), and `++!` for a job with a clean-up (format 7).
  */
 export function encodeOptions(job: JobOptions & Pick<MovedJob, 'group' | 'parent' | 'signals' | 'awaitedSignal' | 'cleanUp'>): string {
   const { queue, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = job;

@@ -28,7 +28,7 @@ describe('openLocked', () => {
     expect([await takes('shared'), await takes('shared'), await takes('exclusive')]).toEqual([true, true, false]);
   });
 
-  it('excludes orchd 0.1.0, which takes only the lock of the addon, and is excluded by it', async () => {
+  it('excludes a process that takes only the lock of the addon, and is excluded by it', async () => {
     const released = fs.openSync(file, 'a+');
     descriptors.push(released);
     expect(tryLock(released, { shared: false })).toBe(true);

@@ -79,8 +79,8 @@ export async function isOpenInThisProcess(file: string): Promise<boolean | undef
 }
 
 /**
- * Takes both locks that exist on Linux: the lock of orchd 0.1.0, if its addon loads, and flock(2), which all later versions take. The two
- * do not exclude each other, so a process must get both.
+ * Takes both locks that exist on Linux: that of the addon, which Alpine lacks, and flock(2), whose program minimal images lack. The two
+ * do not exclude each other, so a process must get each one that it has.
  */
 async function lock(descriptor: number, sharing: Sharing): Promise<boolean> {
   // The addon calls a libuv function that Deno lacks, which kills the process instead of throwing.

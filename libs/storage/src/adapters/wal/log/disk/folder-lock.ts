@@ -242,7 +242,7 @@ async function lockedError(folder: string, holder = 'pid unknown'): Promise<Fold
 
 /**
  * Describes the process that holds the lock, such as `pid 12`, and adds the host if that is another machine or container. Returns undefined
- * if LOCK lists no live process. That happens while an older orchd is replaying its log, or while a read-only command holds the lock.
+ * if LOCK lists no live process. That happens while a read-only command holds the lock.
  */
 async function holderIn(fs: FileSystem, folder: string): Promise<string | undefined> {
   const { holder } = await readLock(fs, folder).catch(() => ({ holder: undefined }));
@@ -276,7 +276,7 @@ async function readText(file: OpenFile): Promise<LockText> {
   const [, boot = 0, pid, segment = 0] = SEGMENT_LINE.exec(text.slice(0, LINE_BYTES)) ?? [];
   const [, heldSince, holderPid, host] = HOLDER_LINE.exec(text.slice(LINE_BYTES)) ?? [];
   const last = { boot: Number(boot), segment: Number(segment), bytes };
-  // An older orchd does not write the second line, so that line can be left over from an earlier boot.
+  // The first versions stored only the first line, so the second can be left over from an earlier boot.
   if (heldSince !== undefined && Number(heldSince) === last.boot) return { ...last, holder: { pid: Number(holderPid), host } };
   return { ...last, holder: pid === undefined ? undefined : { pid: Number(pid) } };
 }
