@@ -2,7 +2,7 @@
 import { jest } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
 import { createQueue, OrchdError, type Clock, type ErrorCode, type Queue, type StorageAdapter } from 'orchd';
-import { realClock } from '@orchd/storage/internal';
+import { realClock } from '@orchd/storage/core';
 import { MemoryStorageAdapter } from 'orchd/storage/memory';
 import { ALWAYS_TAKES_TURNS } from '../../libs/queue/src/worker-pool/claim/turns.js';
 import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';

@@ -1,3 +1,5 @@
-// Only exports that need Nest belong here. All others belong in core.ts.
-export * from './core.js';
+export * from './contract/index.js';
+export type { Credentials, ExpiringCredentials } from './login/login-source.js';
+export type { PostgresDurability, StorageKind, StorageSettings } from './settings/storage.settings.js';
+export { createStorage } from './storage.factory.js';
 export { StorageModule, type StorageModuleOptions } from './storage.module.js';

@@ -1,5 +1,5 @@
-import { ID_PATTERN, InvalidArgumentError, OrchdError, type StorageAdapter } from '@orchd/storage/core';
-import { inCleanContext, realClock } from '@orchd/storage/internal';
+import { ID_PATTERN, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { inWords, type Log } from '../logging/log.js';
 import { receivesBroadcasts } from '../time/periodic-service.js';

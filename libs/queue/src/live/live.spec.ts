@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import { realClock } from '@orchd/storage/internal';
+import { realClock } from '@orchd/storage/core';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import type { WorkflowContext } from '../handler/durable-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';

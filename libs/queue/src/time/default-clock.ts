@@ -1,5 +1,4 @@
-import { systemClock, type Clock, type StorageAdapter } from '@orchd/storage/core';
-import { realClock } from '@orchd/storage/internal';
+import { realClock, systemClock, type Clock, type StorageAdapter } from '@orchd/storage/core';
 
 /**
  * Returns the clock for working with a storage. A storage in this process follows a test's fake timers. The leases and polls of a shared one

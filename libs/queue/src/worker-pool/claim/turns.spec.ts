@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { realClock } from '@orchd/storage/core';
 import { OrchdError, type ClaimRequest } from '@orchd/storage';
-import { BEFORE_NEXT_POLL, realClock } from '@orchd/storage/internal';
+import { BEFORE_NEXT_POLL } from '@orchd/storage/internal';
 import { writeHeartbeat, type ProcessStatus } from '../../fleet/process.js';
 import type { HandlerOptions } from '../../handler/handler.js';
 import type { JobRequest } from '../../job/job-request.js';

@@ -1,5 +1,4 @@
-import type { Clock, JobRecord } from '@orchd/storage/core';
-import { realClock } from '@orchd/storage/internal';
+import { realClock, type Clock, type JobRecord } from '@orchd/storage/core';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { isBuiltInClock } from '../../time/default-clock.js';
 import { POLICY } from '../policy.js';
