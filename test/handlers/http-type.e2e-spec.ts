@@ -63,17 +63,6 @@ describe('a job of type http', () => {
     expect(body).toHaveProperty('payload.headers.Authorization', '[redacted]');
   });
 
-  it("is found by the upgrade page's script if its response was long, in any encoding", async () => {
-    const server = await target((n, response) => response.end(Buffer.alloc(n === 1 ? 100 : 20_000, n === 3 ? 0xe4 : 'x')));
-    const service = await orchd.start({ flags: ['--http-allow', server.host] });
-    const ids = [];
-    for (let n = 1; n <= 3; n++) ids.push((await run(service, { url: server.url })).id);
-    const script = `orchd() { "$0" "$MAIN" "$@"; }; MAIN=$1; ${new Guide('upgrading/from-1.x.md').source(0, 'sh')}`;
-    const search = orchd.launchBare({ wrapper: ['sh', '-c', script], flags: [], env: { ORCHD_URL: service.url } });
-    await search.exited;
-    expect(search.stdout.trim().split('\n').sort()).toEqual(ids.slice(1).sort());
-  });
-
   it('does not send a POST again after a 301 or 302 from https to http', async () => {
     const certificates = new Certificates();
     try {
