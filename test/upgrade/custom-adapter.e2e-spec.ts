@@ -1,11 +1,27 @@
 // An adapter that is published as a package extends the contract in its own copy of orchd.
 import { expect, it } from '@jest/globals';
 import { createQueue, type WorkflowContext } from 'orchd';
+import { StorageAdapter } from '../../libs/storage/src/contract/index.js';
 import { KEY_A } from '../../libs/storage/src/encryption/keys.fixture.js';
 import { describeWith } from '../harness/index.js';
 import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
+function memberNames(prototype: object | null): string[] {
+  return prototype === null
+    ? []
+    : [...Object.getOwnPropertyNames(prototype), ...memberNames(Object.getPrototypeOf(prototype) as object | null)];
+}
+
 describeWith([HISTORY], `an adapter that extends the contract of ${LAST_RELEASE}`, () => {
+  // The default of a new method exists only in this copy of the base class, so `createStorage` would have to supply it.
+  it('has every method of the current contract', async () => {
+    const adapter = await (await importRelease()).createStorage({ storage: 'memory' });
+    // Only the adapter's own base class calls the `do...` methods.
+    const names = memberNames(StorageAdapter.prototype).filter((name) => !/^do[A-Z]/.test(name));
+    expect(names).toEqual(expect.arrayContaining(['enqueue', 'listRecords', 'open']));
+    expect(names.filter((name) => !(name in adapter))).toEqual([]);
+  });
+
   it.each(['without', 'with'])('runs a workflow and a bulk action %s encryption', async (word) => {
     const encryptionKeys = word === 'with' ? [KEY_A] : undefined;
     const adapter = await (await importRelease()).createStorage({ storage: 'memory' });
