@@ -156,10 +156,10 @@ it('notifies handlers of a shutdown before the hooks of the application run', as
   class Database {
     @JobHandler('import') run(_job: Job, ctx: WorkflowContext) {
       started(ctx);
-      return new Promise((resolve) => ctx.shutdown!.addEventListener('abort', () => resolve(null)));
+      return new Promise((resolve) => ctx.shutdown.addEventListener('abort', () => resolve(null)));
     }
     async onModuleDestroy() {
-      wasNotified = (await running).shutdown!.aborted;
+      wasNotified = (await running).shutdown.aborted;
     }
   }
   @Module({ providers: [Database] })

@@ -294,7 +294,7 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
   /** Returns the state of a job with one attempt whose handler throws during a shutdown. */
   async function stateAfterShutdown(options: orchd.HandlerOptions): Promise<string> {
     const queue = await orchdQueue(async (_job, ctx) => {
-      const closing = once(ctx.shutdown!, 'abort');
+      const closing = once(ctx.shutdown, 'abort');
       void queue.close();
       await closing;
       fail();

@@ -326,7 +326,7 @@ export class WorkerPool {
    * not interrupted, and `ctx.shutdown` does not fire. {@link setWorkers} starts the queue again. Rejects with `invalid_argument` if the pool
    * does not serve the queue.
    */
-  drain(queue: string): Promise<void> | void; // Without `void`, a subclass that overrides `drain(): void` would not compile.
+  drain(queue: string): Promise<void>;
   drain(queue?: string): Promise<void> | void {
     // A program may use this method as a listener, which then receives an event or the name of a signal.
     if (typeof queue === 'string' && (this.serves(queue) || !Object.hasOwn(constants.signals, queue))) return this.#drainQueue(queue);

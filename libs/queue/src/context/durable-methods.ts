@@ -3,6 +3,7 @@ import { invalidArgument, strictJson } from '../handler/context-errors.js';
 import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../handler/durable-context.js';
 import { failureText } from '../handler/failure-text.js';
 import type { JobContext } from '../handler/job-context.js';
+import type { Eventual } from '../handler/observable.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../handler/step-options.js';
 import { parsePayload, type Job } from '../job/job.js';
 import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from './context-port.js';
@@ -83,7 +84,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     return this.#steps.stopped !== null;
   }
 
-  readonly step = <T>(name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T> =>
+  readonly step = <T>(name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions): Promise<T> =>
     this.#call('step', name, async (call) => valueOf(await this.#steps.run(call, run, options)) as T);
 
   readonly stepValue = async (name: string): Promise<unknown> => {

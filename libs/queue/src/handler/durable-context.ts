@@ -36,8 +36,6 @@ export interface WorkflowContext extends JobContext {
    * the writes back, while the step stays saved.
    */
   step<T>(this: void, name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions): Promise<T>;
-  /** This form lets a test's own context implement `step` without supporting Observables. */
-  step<T>(this: void, name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
    * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.
    * Commit your writes first, or pass `transaction`. Otherwise the cursor stays saved after a rollback, as under `@Transactional()`.

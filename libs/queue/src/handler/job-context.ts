@@ -13,10 +13,9 @@ export interface JobContext {
   readonly signal: AbortSignal;
   /**
    * Fires when a shutdown starts. The handler may continue for the grace period, or stop at a safe point with
-   * `ctx.shutdown?.throwIfAborted()`, which releases the job without using an attempt. It is optional only so that tests can build a
-   * context without it.
+   * `ctx.shutdown.throwIfAborted()`, which releases the job without using an attempt.
    */
-  readonly shutdown?: AbortSignal;
+  readonly shutdown: AbortSignal;
   /**
    * The fencing token of this delivery, which increases with every delivery of this job. To reject stale writes, keep the highest epoch for
    * each `job.id` in your database. The epochs of different jobs cannot be compared.

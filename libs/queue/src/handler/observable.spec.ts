@@ -4,7 +4,7 @@ import { silentLog } from '../logging/log.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { until } from '../worker-pool/pool.fixture.js';
 import { defineJob } from './define-job.js';
-import type { StepAttempt, WorkflowContext } from './durable-context.js';
+import type { WorkflowContext } from './durable-context.js';
 
 describe('a returned Observable', () => {
   const count = defineJob<number, number>('count');
@@ -91,12 +91,6 @@ describe('a returned Observable', () => {
     expect(await run()).toMatchObject({ result: 11 });
     // @ts-expect-error: the type of the values is checked
     count.handler(() => of('one'));
-    // A test's own context must still compile.
-    const inferred = { step: async (_name, step) => step({} as StepAttempt) } satisfies Partial<WorkflowContext>;
-    const explicit = {
-      step: async <T>(_name: string, step: (attempt: never) => T | PromiseLike<T>) => step({} as never),
-    } satisfies Partial<WorkflowContext>;
-    expect([await inferred.step('a', () => 1), await explicit.step('b', () => 2)]).toEqual([1, 2]);
   });
 
   it('can hold the results of a batch', async () => {

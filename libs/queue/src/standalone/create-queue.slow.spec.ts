@@ -149,7 +149,7 @@ describe('createQueue', () => {
       handlers: {
         job: (_job, ctx) => {
           started();
-          return new Promise((resolve) => ctx.shutdown!.addEventListener('abort', () => setImmediate(resolve, 'finished')));
+          return new Promise((resolve) => ctx.shutdown.addEventListener('abort', () => setImmediate(resolve, 'finished')));
         },
       },
     });

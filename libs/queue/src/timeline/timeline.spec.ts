@@ -107,7 +107,7 @@ describe('the timeline of a job', () => {
         await once(aborted, 'abort');
         aborted.throwIfAborted();
       };
-      await start((ctx) => ctx.step('a', () => f.clock.advance(5)).then(() => ctx.step('b', () => work(ctx[signal]!), options)));
+      await start((ctx) => ctx.step('a', () => f.clock.advance(5)).then(() => ctx.step('b', () => work(ctx[signal]), options)));
       await running.promise;
     }
 

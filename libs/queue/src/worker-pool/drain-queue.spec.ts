@@ -21,7 +21,7 @@ describe('WorkerPool.drain with a queue', () => {
     const waiting = await fixture.enqueue('job', { queue: 'mail' });
     await fixture.enqueue('job');
     expect((await fixture.entry(2)).job.queue).toBe('default');
-    expect([isDrained, mail.ctx.shutdown?.aborted, fixture.pool.draining]).toEqual([false, false, false]);
+    expect([isDrained, mail.ctx.shutdown.aborted, fixture.pool.draining]).toEqual([false, false, false]);
 
     fixture.storage.fail('ack', new OrchdError('storage_unavailable', 'down'));
     mail.resolve();

@@ -66,11 +66,11 @@ describe('Shutting down a worker pool', () => {
   it('notifies handlers when it starts, and releases the job of one that throws the reason, with no attempt charged', async () => {
     const ids = await start(3);
     const [thrower, sleeper, worker] = fixture.entries as [Entry, Entry, Entry];
-    thrower.ctx.shutdown!.addEventListener('abort', () => thrower.reject(thrower.ctx.shutdown!.reason));
-    sleep(600_000, undefined, { signal: sleeper.ctx.shutdown!, ref: false }).catch(sleeper.reject);
-    expect(worker.ctx.shutdown!.aborted).toBe(false);
+    thrower.ctx.shutdown.addEventListener('abort', () => thrower.reject(thrower.ctx.shutdown.reason));
+    sleep(600_000, undefined, { signal: sleeper.ctx.shutdown, ref: false }).catch(sleeper.reject);
+    expect(worker.ctx.shutdown.aborted).toBe(false);
     const stopping = stop();
-    expect([worker.ctx.shutdown!.aborted, worker.ctx.signal.aborted]).toEqual([true, false]);
+    expect([worker.ctx.shutdown.aborted, worker.ctx.signal.aborted]).toEqual([true, false]);
     worker.resolve();
     await stopping;
     for (const id of ids.slice(0, 2)) expect(await fixture.record(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });

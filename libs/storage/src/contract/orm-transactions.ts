@@ -20,13 +20,8 @@ interface PrismaTransaction {
   $queryRawUnsafe(sql: string, ...values: unknown[]): PromiseLike<unknown>;
 }
 
-interface UntypedQuery {
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Mocks that infer their parameter and call `transaction.query` must keep compiling.
-  readonly query?: any;
-}
-
 /** An open transaction of pg, TypeORM, Knex, Kysely, Drizzle or Prisma, or any other {@link Transaction}. */
-export type AnyTransaction = Transaction | ((KnexTransaction | KyselyTransaction | DrizzleTransaction | PrismaTransaction) & UntypedQuery);
+export type AnyTransaction = Transaction | KnexTransaction | KyselyTransaction | DrizzleTransaction | PrismaTransaction;
 
 /** A transaction keeps its wrapper, because adapters order the calls in a transaction by its identity. */
 const wrappers = new WeakMap<AnyTransaction, Transaction>();

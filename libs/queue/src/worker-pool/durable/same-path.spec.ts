@@ -189,7 +189,7 @@ describe('ctx.version', () => {
       started.open();
       return charge(shutdown);
     };
-    await w.start((ctx) => ctx.step('charge', () => run(ctx.shutdown!), options));
+    await w.start((ctx) => ctx.step('charge', () => run(ctx.shutdown), options));
     await started.promise;
     const stopped = w.f.pool.finish();
     if (how.startsWith('outlasts')) w.f.pool.hurry();

@@ -54,7 +54,7 @@ describe('atMostOnce', () => {
     if (how === 'outlasts the grace period') {
       f.pool.hurry();
       await f.pool.finish();
-    } else entry.reject(how === 'fails' ? new Error('closed') : entry.ctx.shutdown!.reason);
+    } else entry.reject(how === 'fails' ? new Error('closed') : entry.ctx.shutdown.reason);
     expect((await f.inState(id, 'dead')).releases).toBe(0);
   });
 

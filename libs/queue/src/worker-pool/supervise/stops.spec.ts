@@ -324,10 +324,10 @@ describe('a step that returns after a signal has fired', () => {
     ['its timeout', 'timeout', (ctx) => ctx.step('one', returns, timed)],
     ['its timeout', 'timeout', (ctx) => ctx.step('outer', ({ signal }) => ctx.step('one', () => returns({ signal })).then(Boolean), timed)],
     ['a cancellation', 'cancel', ({ signal, step }) => step('one', () => returns({ signal }))],
-    ['ctx.shutdown had fired', 'shutdown', (ctx) => ctx.step('one', () => returns({ signal: ctx.shutdown! }))],
+    ['ctx.shutdown had fired', 'shutdown', (ctx) => ctx.step('one', () => returns({ signal: ctx.shutdown }))],
     [undefined, 'timeout', (ctx) => ctx.step('one', ignores, timed)],
     [undefined, 'cancel', (ctx) => ctx.step('one', ignores)],
-    [undefined, 'shutdown', ({ shutdown, step }) => shutdown!.aborted || step('one', ignores)],
+    [undefined, 'shutdown', ({ shutdown, step }) => shutdown.aborted || step('one', ignores)],
   ])('keeps its value, and reports %p after a %s', async (cause, reason, handle) => {
     await start({ shutdownGraceMs: 5000 });
     await run(handle);
