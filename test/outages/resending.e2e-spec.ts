@@ -61,7 +61,7 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
     await proxy.close();
   });
 
-  it('recognizes the jobs whose reply was lost, and 0.12.0 runs each of them once', async () => {
+  it('recognizes the jobs whose reply was lost, and the last release runs each of them once', async () => {
     const web = await producer();
     const requests = [
       {},

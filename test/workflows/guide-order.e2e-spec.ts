@@ -125,7 +125,7 @@ const fixture = new ServiceFixture();
 const sharedDirectory = (): StorageSettings => ({ storage: 'wal', dataDir: fixture.folder(), shareDataDir: true });
 
 itBalancesTheBooks('on a shared directory', sharedDirectory);
-itBalancesTheBooks('of version 0.6.0, which undoes in a catch block', sharedDirectory, 'catch');
+itBalancesTheBooks('when a catch block undoes the work', sharedDirectory, 'catch');
 
 describeWith([REDIS], 'Redis', () => {
   const redis = new RedisFixture();

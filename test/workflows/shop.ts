@@ -18,7 +18,7 @@ const UNDO = "if (await step('stop-shipment'";
 /** The edits of the example for each way to undo. */
 const RECIPES = {
   cancelOnFailure: Object.fromEntries([SHIP, SLEEP, UNDO].map((text) => [text, `await read(order); ${text}`])),
-  // The guide of version 0.6.0 taught this block. It must keep working as long as nothing fails outside of a step.
+  // The guide advises against this block, but it works as long as nothing fails outside of a step.
   catch: {
     [CHARGE]: `try { ${CHARGE}`,
     [SLEEP]: `} catch (error) { await undo(id, order, { step: ctx.step, stepValue() {} }); throw error; } ${SLEEP}`,
