@@ -28,7 +28,7 @@ describe('with two copies of the package', () => {
   it('instanceof gives the same answers as with one, for every error class of every entry point', async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [join(ROOT, 'test/harness/compare-errors.mjs'), ROOT, copy]);
     const { classes, mismatches } = JSON.parse(stdout) as Findings;
-    expect(classes).toEqual(expect.arrayContaining(['OrchdError', 'JobSuspended', 'HttpProblem']));
+    expect(classes).toEqual(expect.arrayContaining(['OrchdError', 'JobSuspended', 'DiscardJob']));
     expect(mismatches).toEqual([]);
   });
 });
