@@ -1,7 +1,7 @@
 // The exports that work without Nest. Both `orchd` and `orchd/queue` provide them.
 
-// These storage types appear in this package's API. They are re-exported so that applications need only one import.
-export { StorageAdapter } from '@orchd/storage/core';
+// These parts of the storage appear in this package's API. They are re-exported so that applications need only one import.
+export { hasCode, StorageAdapter, type ErrorCode } from '@orchd/storage/core';
 export type { AnyTransaction, Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage/core';
 export type {
   BackoffBounds,
