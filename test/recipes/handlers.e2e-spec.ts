@@ -209,14 +209,27 @@ it('runs a request once if it is repeated after its job was removed', async () =
 });
 
 describe('the period of a run', () => {
+  const recipe = () =>
+    section('guides/schedules.md', 'Which period a run is for').block<{
+      dayOf: (job: orchd.Job) => string;
+      schedules: { monthly: orchd.JobSchedule };
+    }>(0, { orchd });
+
+  it("is the first of the month in the schedule's time zone, in winter and in summer", async () => {
+    const { dayOf, schedules } = await recipe();
+    const days: string[] = [];
+    const queue = await open({ bill: { handle: (job: orchd.Job) => days.push(dayOf(job)), schedules } });
+    await queue.advance(Date.UTC(2030, 3, 2) - queue.clock.wallMs());
+    expect(days).toEqual(['2030-02-01', '2030-03-01', '2030-04-01']);
+  });
+
   it.each(['declared', 'stored'])('stays the same when a %s run is retried after midnight', async (source) => {
-    const guide = section('guides/schedules.md', 'Which period a run is for');
-    const { utcDayOf } = await guide.block<{ utcDayOf: (job: orchd.Job) => string }>(0, { orchd });
+    const { dayOf, schedules } = await recipe();
     const days: string[] = [];
     const handle: Handle = (job) => {
-      if (days.push(utcDayOf(job)) === 1) throw new Error('unavailable');
+      if (days.push(dayOf(job)) === 1) throw new Error('unavailable');
     };
-    const timing = { cron: '59 23 * * *' };
+    const timing = { ...schedules.monthly, cron: '59 23 * * *' };
     const queue = await open({
       report: { handle, backoff: { delayMs: () => 120_000 }, schedules: source === 'declared' ? { late: timing } : {} },
     });

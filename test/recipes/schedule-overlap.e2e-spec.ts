@@ -37,12 +37,12 @@ function itFollowsTheRecipes(place: () => StorageSettings): void {
     const handle = () => new Promise<void>((resolve, reject) => running.push((error) => (error ? reject(error) : resolve())));
     const join = (often: JobSchedule) =>
       open({ ...settings, handlers: { [type]: { handle, schedules: { often: { ...often, startAt } } } } });
-    const planned = (queue: Queue, hasGroup: boolean) =>
+    const planned = (queue: Queue, key = `schedule:${type}:often`) =>
       eventually('the next run', async () =>
-        (await queue.list({ type, state: 'delayed' })).jobs.find((job) => job.runAt >= startAt && Boolean(job.group) === hasGroup),
+        (await queue.list({ type, state: 'delayed' })).jobs.find((job) => job.runAt >= startAt && job.group?.key === key),
       );
     const started = () => eventually('a run to start', () => running.shift());
-    return { name: `${type}:often`, join, planned, started };
+    return { settings, type, name: `${type}:often`, join, planned, started };
   }
 
   it.each([
@@ -54,7 +54,7 @@ function itFollowsTheRecipes(place: () => StorageSettings): void {
     const failed = await one.schedules.run(name);
     (await started())(new Error('the server is down'));
     await one.waitFor(failed.id);
-    await one.runNow((await planned(one, true)).id);
+    await one.runNow((await planned(one)).id);
     const finish = await started();
     const waiting = [await other.retry(failed.id), await other.schedules.run(name)];
     for (const { id } of waiting) expect(await one.get(id)).toMatchObject({ state: 'delayed', waitsFor: 'group' });
@@ -65,12 +65,12 @@ function itFollowsTheRecipes(place: () => StorageSettings): void {
     }
   });
 
-  it('gives the waiting run its group while a rolling deploy adds it', async () => {
+  it('gives the waiting run the group that a rolling deploy sets', async () => {
     const { name, join, planned, started } = fleet();
-    const before = await join({ ...sync, group: undefined });
-    const { id } = await planned(before, false);
-    const after = await join(sync);
-    expect(await planned(after, true)).toMatchObject({ id });
+    const before = await join(sync);
+    const { id } = await planned(before);
+    const after = await join({ ...sync, group: { key: name, limit: 1 } });
+    expect(await planned(after, name)).toMatchObject({ id });
     await before.runNow(id);
     const finish = await started();
     const extra = await after.schedules.run(name);
@@ -78,6 +78,19 @@ function itFollowsTheRecipes(place: () => StorageSettings): void {
     finish();
     (await started())();
     expect(await after.waitFor(extra.id)).toMatchObject({ state: 'done' });
+  });
+
+  it('keeps an extra run behind a run of a stored schedule, also from a process without the handler', async () => {
+    const { settings, type, join, started } = fleet();
+    await join(sync);
+    const web = await open(settings);
+    await web.schedules.put(type, { ...sync, type, everyMs: 1000, maxRuns: 1 });
+    const finish = await started();
+    const { id } = await web.schedules.run(type);
+    expect(await web.get(id)).toMatchObject({ state: 'delayed', waitsFor: 'group' });
+    finish();
+    (await started())();
+    expect(await web.waitFor(id)).toMatchObject({ state: 'done' });
   });
 
   it("keeps a group's daily quota across a restart", async () => {

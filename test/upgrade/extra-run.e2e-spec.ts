@@ -105,4 +105,20 @@ describeWith([HISTORY], `an extra job and version ${LAST_RELEASE}`, () => {
     expect(await web.get(id)).toMatchObject(REGULAR);
     expect(await old.schedules.run('pay:monthly', { dedupeKey: 'click' })).toMatchObject({ id, created: false });
   });
+
+  it.each(['a deploy', 'a rollback'])('keeps the waiting run of a schedule that skips overlaps during %s', async (change) => {
+    const versions = [await importRelease(), current];
+    if (change === 'a rollback') versions.reverse();
+    const skipping = { pay: { schedules: { monthly: { ...monthly, overlap: 'skip' as const } }, handle: ignore } };
+    const first = await open({ handlers: skipping }, versions[0]);
+    await isPlanned(first);
+    const { jobs } = await first.list();
+    const second = await open({ handlers: skipping }, versions[1]);
+    // This call waits until the scheduler has compared its run with the stored one.
+    await second.untilEmpty();
+    expect((await second.list()).jobs).toEqual(jobs);
+    expect(warnings.join()).not.toContain('withdrew');
+    const { id } = await first.schedules.run('pay:monthly', { dedupeKey: 'click' });
+    expect(await second.schedules.run('pay:monthly', { dedupeKey: 'click' })).toMatchObject({ id, created: false });
+  });
 });

@@ -470,7 +470,7 @@ export class QueueService {
    * A repeated call returns the same copy with `created: false`, until that copy is deleted or pruned.
    *
    * The copy is due at once, and does not inherit the original's id or keys. The copy of a scheduled run has the run's time in the
-   * metadata entry `orchd:scheduled-at`, and runs regardless of the schedule's `overlap` and of a pause. Without a new payload, the
+   * metadata entry `orchd:scheduled-at`, and runs even if the schedule is paused. Without a new payload, the
    * enqueue middleware is skipped, so that the stored payload is not encrypted twice.
    *
    * Rejects with `not_found`, `not_dead`, or `conflict` if the job is a child whose parent still exists, was enqueued with children, died

@@ -10,6 +10,7 @@ import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
 import { compositionOf, groupOf, isComposed } from '../job/composition.js';
 import { payloadText, toNewJob, withQueueDefaults, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
+import { scheduleRunOf } from '../job/schedule-run.js';
 import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
 import { warnOfBackoff, warnOfRequest } from './request-warnings.js';
@@ -100,6 +101,7 @@ export class JobFactory {
   /** Throws `invalid_argument` for a bad request, and for a job that this process's workers could not run and no remote handler covers. */
   create(request: JobRequest, sentAs: unknown): NewJob {
     const { defaults } = request;
+    const run = scheduleRunOf(request);
     // `defineJob` has checked the defaults that come straight from it.
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
@@ -107,6 +109,7 @@ export class JobFactory {
     const omit = this.warnings.omissionsOf(subject);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs, omit);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
+    if (run?.groupKey && !job.group && this.storage.capabilities.groups) Object.assign(job, { group: { key: run.groupKey, limit: 1 } });
     if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
     warnOfRequest(this.warnings, subject, request, options);
     if (!defaults) this.#assertRunnable(job, options);

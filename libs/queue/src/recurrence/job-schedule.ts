@@ -4,6 +4,7 @@ import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
 import { checkNewJob, counterpartOf, rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
+import { asScheduleRun } from '../job/schedule-run.js';
 import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
 
 /** The id of a regular run ends with a colon and a timestamp of this length. */
@@ -25,8 +26,8 @@ export interface JobSchedule<P = unknown> extends ScheduleTiming, ScheduleJobOpt
   /** The payload of each job. Default: null. */
   readonly payload?: P;
   /**
-   * With `skip`, a run gets no job while the job of the previous run is unfinished. A deploy, a retry by an operator or a race can still start
-   * two runs together. If they must never overlap, also set `group: { key, limit: 1 }`. Default: `allow`.
+   * With `skip`, a run gets no job while the job of the previous run is unfinished, and an extra or retried run waits for that job. For that,
+   * the jobs get the group `schedule:NAME` with a limit of 1, unless the schedule or the handler gives them another group. Default: `allow`.
    */
   readonly overlap?: ScheduleOverlap;
 }
@@ -90,8 +91,8 @@ export class Recurrence {
     const unknown = Object.keys(schedule).find((field) => !FIELDS.includes(field));
     if (unknown !== undefined) throw invalid(`is not a field of a schedule in code${counterpartOf(unknown)}`, unknown);
     this.#next = readTiming(schedule, invalid);
-    this.job = { type, payload: schedule.payload ?? null, ...jobOptionsOf(schedule) };
     this.skipsOverlap = schedule.overlap === 'skip';
+    this.job = asScheduleRun({ type, payload: schedule.payload ?? null, ...jobOptionsOf(schedule) }, `${type}:${name}`, this.skipsOverlap);
     const checkJob = (): void => {
       checkOverlap(schedule.overlap);
       checkNewJob(toNewJob(this.job, {}, ANY_DEFAULTS, null));

@@ -26,8 +26,6 @@ const MIN_RETRY_MS = 100;
 const IMMINENT_MS = 5000;
 /** A job is confirmed this long before it is due, when no other version of its schedule can withdraw it any more. */
 const LAST_CONFIRMATION_MS = IMMINENT_MS / 2;
-/** With `overlap: 'skip'`, the next job is already stored when a manual run starts. It is withdrawn this long before it is due. */
-const LAST_CHECK_MS = 300;
 const PAGE = 100;
 
 /** What a scheduler needs from `QueueService`. */
@@ -58,8 +56,6 @@ interface Plan {
   plannedAt: number | 'none' | 'finished';
   /** The ID of the last run that was seen to have a job, or a record of its cancellation. */
   seenId: string | null;
-  /** The time of the last job that has passed its check for manual runs. */
-  checkedAt: number | null;
   /** The time of the run before the planned one. */
   previousAt: number | 'none' | 'unknown';
   /** With `overlap: 'skip'`, the job that the next one is waiting for. */
@@ -123,7 +119,6 @@ export class DeclaredScheduler extends NotifiedService {
         stage: 'pending',
         plannedAt: 'none',
         seenId: null,
-        checkedAt: null,
         previousAt: 'unknown',
         isRouted: false,
         isPauseLogged: false,
@@ -134,9 +129,8 @@ export class DeclaredScheduler extends NotifiedService {
 
   protected intervalMs(): number {
     const now = this.clock.wallMs();
-    const untilNext = this.#plans.map(({ recurrence, stage, plannedAt, checkedAt, unfinishedId }) => {
-      const isCheckAhead = recurrence.skipsOverlap && checkedAt !== plannedAt;
-      const leadMs = stage === 'planned' ? LAST_CONFIRMATION_MS : isCheckAhead ? LAST_CHECK_MS : 0;
+    const untilNext = this.#plans.map(({ recurrence, stage, plannedAt, unfinishedId }) => {
+      const leadMs = stage === 'planned' ? LAST_CONFIRMATION_MS : 0;
       if (stage !== 'pending') return typeof plannedAt === 'number' ? Math.max(0, plannedAt - now - leadMs) : MAX_SLEEP_MS;
       // A job that finishes shortly before the next run must not cause that run to be skipped.
       return unfinishedId === null ? RETRY_MS : Math.max(MIN_RETRY_MS, Math.min(RETRY_MS, (recurrence.after(now) - now) / 2));
@@ -192,17 +186,14 @@ export class DeclaredScheduler extends NotifiedService {
       plan.plannedAt = 'finished';
       return 'confirmed';
     }
-    if (recurrence.skipsOverlap && plan.plannedAt === next && next - now <= LAST_CHECK_MS) {
-      if (await this.#hasManualRun(plan)) {
-        const skippedId = recurrence.idAt(next);
-        if (isAsPlanned(await this.storage.get(skippedId))) await this.#withdraw(plan, skippedId, 'a manual run is unfinished');
-        return 'pending';
-      }
-      plan.checkedAt = next;
-    }
     const stage = next - now <= LAST_CONFIRMATION_MS ? 'confirmed' : 'planned';
     if (plan.plannedAt === next && stage === before) return stage;
     const id = recurrence.idAt(next);
+    // A manual run may have started since the job was enqueued.
+    if (recurrence.skipsOverlap && plan.plannedAt === next && stage === 'confirmed' && (await this.#hasManualRun(plan))) {
+      if (isAsPlanned(await this.storage.get(id))) await this.#withdraw(plan, id, 'a manual run is unfinished');
+      return 'pending';
+    }
     // An earlier process may have planned the run. These calls come first, because both traces can disappear once the run is due.
     if (plan.plannedAt === 'none' && (await Promise.all([this.storage.get(id), this.#cancelled.find(id)])).some((trace) => trace !== null))
       plan.seenId = id;

@@ -5,6 +5,7 @@ import { readLivingHeartbeats, type HeartbeatRecord, type ReportedOptions } from
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { defaultsOf } from '../handler/define-job.js';
 import { payloadText, toNewJob, withQueueDefaults, type JobRequest, type RequestDefaults } from '../job/job-request.js';
+import { scheduleGroupKey } from '../job/schedule-run.js';
 import { whenReady } from '../job/schema.js';
 import { declaredSchedules } from './declared-scheduler.js';
 import { findRunJobs, isDeclared } from './schedule.js';
@@ -67,8 +68,10 @@ export class FleetDefaults {
     const [run] = (await findRunJobs(this.storage, name, schedule, this.clock.wallMs())) ?? [];
     const job = run?.type === request.type ? await this.storage.get(run.id) : null;
     if (job && (job.createdAt >= schedule.version || job.payload === payloadText(request.payload))) {
-      const defaults = asDefaults(job, { groupLimit: job.group?.limit, groupRate: job.group?.rate });
-      return { ...request, group: request.group ?? job.group?.key, defaults: reported?.request.defaults ?? defaults };
+      // The schedule's own group follows from its current `overlap`.
+      const group = job.group?.key === scheduleGroupKey(name) ? undefined : job.group;
+      const defaults = asDefaults(job, { groupLimit: group?.limit, groupRate: group?.rate });
+      return { ...request, group: request.group ?? group?.key, defaults: reported?.request.defaults ?? defaults };
     }
     const effect = reported
       ? 'has no group, because only the workers have the group function'

@@ -152,6 +152,30 @@ describe.each(['stored', 'declared'])('A %s schedule', (kind) => {
     expect((await jobs()).filter(({ state }) => state === 'done').map((job) => job.id)).toEqual([id, expect.stringContaining('T02:00')]);
   });
 
+  it.each<[string, JobSchedule, HandlerOptions, object]>([
+    ['its own', {}, {}, { key: expect.stringMatching(/^schedule:(report:)?user:a\.b$/), limit: 1 }],
+    ["its own, without the handler's rate", {}, { groupRate: { jobs: 1, perMs: HOUR } }, { key: expect.any(String), limit: 1 }],
+    ['the one that it sets', { group: { key: 'acme', limit: 2 } }, {}, { key: 'acme', limit: 2 }],
+    ["the one from the handler's function", { payload: 'acme' }, { group: String, groupLimit: 3 }, { key: 'acme', limit: 3 }],
+  ])('that skips overlaps gives regular and extra runs a group: %s', async (_, schedule, handler, group) => {
+    const schedules = await startWith({ ...schedule, overlap: 'skip' }, handler);
+    await storage.pause('default');
+    await pass(HOUR);
+    await schedules.run((await schedules.list())[0]!.name);
+    const groups = (await jobs()).map((job) => job.group);
+    expect(groups).toEqual([group, groups[0]]);
+  });
+
+  it('still skips runs on a storage without groups', async () => {
+    Object.assign(storage, { capabilities: { ...storage.capabilities, groups: false } });
+    const schedules = await startWith({ overlap: 'skip' });
+    await storage.pause('default');
+    await pass(HOUR, 3);
+    expect(await hours()).toEqual([1]);
+    await schedules.run((await schedules.list())[0]!.name);
+    expect((await jobs()).map(({ group }) => group)).toEqual([undefined, undefined]);
+  });
+
   it.each<[JobSchedule, HandlerOptions]>([
     [{ removeOnDone: true }, {}],
     [{}, { removeOnDone: true }],

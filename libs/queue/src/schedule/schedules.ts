@@ -14,6 +14,7 @@ import { rejectTransactions } from '../mistakes/reject-transactions.js';
 import { Warnings } from '../mistakes/warnings.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
+import { asScheduleRun } from '../job/schedule-run.js';
 import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
 import { manualRunId } from '../recurrence/job-schedule.js';
 import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
@@ -183,15 +184,16 @@ export class Schedules {
   }
 
   /**
-   * Enqueues an extra job now, with the options of a regular run, even if the schedule is paused. With `overlap: 'skip'`, regular runs are
-   * skipped while that job is unfinished. Rejects with `not_found`, or like `enqueue`.
+   * Enqueues an extra job now, with the options of a regular run, even if the schedule is paused. With `overlap: 'skip'`, the job waits
+   * for an unfinished run, and regular runs are skipped until it has finished. Rejects with `not_found`, or like `enqueue`.
    */
   async run(name: string, options: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
     this.#warnings.warnIfUnknown('schedules.run', options, ['dedupeKey']);
     const schedule = mustExist(name, await this.#find(name));
     const sentAs = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
-    const request = { ...sentAs, ...(await this.host.requestOf?.(name, schedule)) };
-    if (schedule.request.overlap !== 'skip') return this.host.enqueue(request, sentAs);
+    const skipsOverlap = schedule.request.overlap === 'skip';
+    const request = asScheduleRun({ ...sentAs, ...(await this.host.requestOf?.(name, schedule)) }, name, skipsOverlap);
+    if (!skipsOverlap) return this.host.enqueue(request, sentAs);
     const id = manualRunId(idPrefix(name, schedule) + new Date(this.host.clock.wallMs()).toISOString());
     // A repeat with the same dedupe key has another id, and must still be recognized.
     return this.host.enqueue({ ...request, id }, sentAs);

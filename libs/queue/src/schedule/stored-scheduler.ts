@@ -2,6 +2,7 @@ import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storag
 import { isEncrypted, keyIdOf, undecryptable } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
+import { asScheduleRun } from '../job/schedule-run.js';
 import { nextTurn } from '../real-timers.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
@@ -205,7 +206,8 @@ async function runSchedule(
   }
   for (const at of runs) {
     if (host.isOutdated()) return record.dueAt;
-    const job = withRunId(jobOf(request), jobIdAt(name, at), host.handlerOf(request.type, request.queue));
+    const run = asScheduleRun(jobOf(request), name, request.overlap === 'skip');
+    const job = withRunId(run, jobIdAt(name, at), host.handlerOf(request.type, request.queue));
     await host.queue.enqueue(job, { validate: false }).catch((error: unknown) => {
       // A conflict means that this run already got a job from the previous version of the schedule.
       if (!hasCode(error, 'conflict')) throw error;
