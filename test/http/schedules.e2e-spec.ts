@@ -56,6 +56,18 @@ it('an invalid field is reported, and nothing is stored', async () => {
   expect((await service.call('GET', '/schedules')).body).toEqual({ schedules: [] });
 });
 
+it('a timestamp as an interval or a delay is rejected, with advice in the names of the API', async () => {
+  const service = await orchd.shared();
+  expect(await put(service, { ...TICK, every_ms: Date.now() })).toMatchObject({
+    status: 400,
+    body: { fields: { every_ms: expect.stringMatching(/is a timestamp.*use start_at$/) } },
+  });
+  expect(await service.post('/jobs', { work_ms: 0, delay_ms: Date.now() })).toMatchObject({
+    status: 400,
+    body: { fields: { delay_ms: expect.stringMatching(/is a timestamp.*use run_at$/) } },
+  });
+});
+
 it('an ambiguous timing is rejected with the right spelling, in previews and in new schedules', async () => {
   const service = await orchd.shared();
   const cases = [

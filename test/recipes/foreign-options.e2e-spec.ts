@@ -3,8 +3,7 @@ import { createQueue, defineJob, type Queue } from 'orchd';
 import { Guide } from '../harness/guide.js';
 
 const GUIDE_LINES = ['bullmq', 'pg-boss'].flatMap((rival) => new Guide(`getting-started/from-${rival}.md`).text.split('\n'));
-const warnings: string[] = [];
-const log = { debug: () => undefined, warn: (line: string) => warnings.push(line), error: () => undefined };
+const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const open = (options: object) => createQueue({ storage: 'memory', log, ...options });
 const mail = defineJob('mail');
 let queue: Queue;
@@ -55,10 +54,8 @@ it('advises log for logger', async () => {
 });
 
 it("gives the same advice for the second argument of enqueue, but not for a backoff's delay", async () => {
-  await queue.enqueue({ type: 'mail', delayMs: 3_600_000, backoff: { delay: 1 } as never }, { delay: 1 } as never);
-  expect(warnings.filter((line) => line.includes('counterpart'))).toEqual([
-    expect.stringMatching(/^second argument.*delayMs in a job request$/),
-  ]);
+  await expect(queue.enqueue({ type: 'mail' }, { delay: 1 } as never)).rejects.toThrow(/second argument.*delayMs in a job request$/);
+  await expect(queue.enqueue({ type: 'mail', backoff: { delay: 1 } as never })).rejects.toThrow(/which takes baseMs, capMs$/);
 });
 
 it('reports that a sleep has no name', async () => {

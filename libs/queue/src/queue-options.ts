@@ -4,6 +4,7 @@ import type { RemoteHandler } from './handler/handler-metadata.js';
 import type { JobDefaults } from './job/job-request.js';
 import type { Log } from './logging/log.js';
 import type { EnqueueMiddleware, MiddlewareList } from './middleware/middleware.js';
+import { isDuration } from './mistakes/durations.js';
 
 /** The options of `QueueModule`. The defaults for jobs apply if neither the request nor the handler sets a value. */
 export interface QueueOptions {
@@ -39,8 +40,8 @@ export interface QueueOptions {
 export const QUEUE_OPTIONS: OptionChecks<QueueOptions> = {
   maxAttempts: is.integer(1, LIMITS.attempts),
   maxRequeues: is.integer(0, LIMITS.attempts),
-  retryBaseMs: is.duration(),
-  retryCapMs: is.duration(),
+  retryBaseMs: isDuration(),
+  retryCapMs: isDuration(),
   remoteHandlers: is.anything,
   remoteTypes: is.anything,
   strict: is.boolean,

@@ -3,6 +3,7 @@ import { InvalidArgumentError, type BackoffBounds } from '@orchd/storage/core';
 import { is, type OptionChecks } from '@orchd/storage/internal';
 import { REQUEST_DEFAULTS } from './handler/handler-options.js';
 import type { RequestDefaults } from './job/job-request.js';
+import { isDuration } from './mistakes/durations.js';
 
 /** The options of a queue's jobs. They apply if neither the request nor the job's definition or handler sets a value. */
 export type QueueDefaults = Omit<RequestDefaults, 'queue' | 'groupLimit' | 'groupRate'>;
@@ -37,9 +38,9 @@ export interface QueueRules extends QueueRetention {
 }
 
 export const RETENTION_OPTIONS: OptionChecks<QueueRetention> = {
-  keepFinishedMs: is.duration(),
+  keepFinishedMs: isDuration(),
   keepFinished: is.integer(0),
-  keepDeadMs: is.duration(),
+  keepDeadMs: isDuration(),
   keepDead: is.integer(0),
 };
 
@@ -48,7 +49,7 @@ const { queue: _queue, groupLimit: _groupLimit, groupRate: _groupRate, ...JOB_DE
 /** A queue's backoff is stored with each job, so it has only the two bounds. */
 export const QUEUE_DEFAULTS: OptionChecks<QueueDefaults> = {
   ...JOB_DEFAULTS,
-  backoff: is.object<Partial<BackoffBounds>>({ baseMs: is.duration(), capMs: is.duration() }),
+  backoff: is.object<Partial<BackoffBounds>>({ baseMs: isDuration(), capMs: isDuration() }),
 };
 
 /** Throws `invalid_argument` for an invalid or unknown option. */

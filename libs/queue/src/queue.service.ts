@@ -11,7 +11,7 @@ import type {
   AnyTransaction,
   TransactionOption,
 } from '@orchd/storage/core';
-import { checkFlag, checkOptions, checkStates, is, requireCapability, withQuery } from '@orchd/storage/internal';
+import { checkFlag, checkOptionNames, checkStates, requireCapability, withQuery } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
@@ -21,6 +21,7 @@ import type { SignalDefinition } from './handler/durable-context.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
 import { rejectTransactions } from './mistakes/reject-transactions.js';
+import { rejectTimestamp } from './mistakes/timestamps.js';
 import { Warnings } from './mistakes/warnings.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { searchedKey, storedKey } from './job/composition.js';
@@ -76,7 +77,7 @@ export interface QueueStats extends ProcessStats {
 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
-const LIST_FIELDS = [...LIST_FILTERS, 'states', 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
+const LIST_FIELDS = [...LIST_FILTERS, 'states', 'limit', 'cursor', 'order', 'brief', 'patienceMs', 'offset', 'beforeId'];
 
 /**
  * Enqueues, reads and manages jobs. `QueueModule` provides it.
@@ -188,7 +189,7 @@ export class QueueService {
     options: { sentAs?: unknown; validate?: boolean } & TransactionOption<AnyTransaction> = {},
   ): Promise<EnqueueOutcome> {
     this.#assertAccepting();
-    this.#warnings.warnIfUnknown('second argument of enqueue', options, ENQUEUE_OPTIONS);
+    checkOptionNames('the second argument of enqueue', options, ENQUEUE_OPTIONS);
     const { sentAs = request, transaction, validate = true } = options;
     return this.#enqueuer.one(request, sentAs, within(transaction), validate);
   }
@@ -203,7 +204,7 @@ export class QueueService {
   ): Promise<EnqueueOutcome[]> {
     if (requests.length === 0) return [];
     this.#assertAccepting();
-    this.#warnings.warnIfUnknown('second argument of enqueueMany', options, ENQUEUE_OPTIONS);
+    checkOptionNames('the second argument of enqueueMany', options, ENQUEUE_OPTIONS);
     const entries = Array.from(requests as readonly JobRequest[], (request, i) => {
       return { request, sentAs: options.sentAs?.[i] ?? request, path: `jobs[${i}].` };
     });
@@ -228,7 +229,7 @@ export class QueueService {
   async get<P = unknown, R = unknown>(id: string, options?: TypeOption<P, R> | number): Promise<Job<P, R> | null> {
     // `ids.map` passes an index as the second argument.
     const type = typeof options === 'number' ? undefined : options?.type;
-    if (typeof options === 'object') this.#warnings.warnIfUnknown('get', options, ['type']);
+    if (typeof options === 'object') checkOptionNames('get', options, ['type']);
     const record = await this.storage.get(id);
     if (record) assertReadable(record);
     let job = checkedType(record && toJob<P, R>(await shown(this.storage, record)), type);
@@ -250,8 +251,8 @@ export class QueueService {
   }
 
   /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
-  saved(id: string, query: SavedListQuery): Promise<SavedList> {
-    this.#warnings.warnIfUnknown('saved', query, ['of', 'cursor', 'limit', 'prefix', 'name']);
+  async saved(id: string, query: SavedListQuery): Promise<SavedList> {
+    checkOptionNames('saved', query, ['of', 'cursor', 'limit', 'prefix', 'name']);
     return listSaved(this.storage, id, query);
   }
 
@@ -338,7 +339,7 @@ export class QueueService {
    * finished first.
    */
   async list(query: ListQuery & Pick<JobSearch, 'offset'> = {}): Promise<JobList> {
-    this.#warnings.warnIfUnknown('list (search has more filters)', query, [...LIST_FIELDS, 'offset'], ['beforeId']);
+    checkOptionNames('list (search has more filters)', query, LIST_FIELDS);
     const { jobs, nextCursor } = await listJobs(this.storage, query);
     return { jobs: await toListedJobs(this.storage, jobs, query.brief), nextCursor };
   }
@@ -364,8 +365,8 @@ export class QueueService {
    * through its schema, if this process knows it, and through the enqueue middleware.
    */
   update<P = unknown>(id: string, change: JobChange<P>): Promise<Job<P>>;
-  update<P>(id: string, change: JobChange<P>, extra?: unknown): Promise<Job<P>> {
-    this.#warnings.warnIfOptions('update', extra);
+  async update<P>(id: string, change: JobChange<P>, extra?: unknown): Promise<Job<P>> {
+    rejectOptions('update', extra);
     return this.#edits.update(id, change);
   }
 
@@ -412,7 +413,7 @@ export class QueueService {
    * descendants of such a job are cancelled in any state. It cannot be combined with `dead`.
    */
   async cancel(id: string, options?: { children?: boolean; force?: boolean; dead?: boolean; states?: readonly JobState[] }): Promise<Job> {
-    this.#warnings.warnIfUnknown('cancel', options, ['children', 'force', 'dead', 'states']);
+    checkOptionNames('cancel', options, ['children', 'force', 'dead', 'states']);
     const children = checkFlag('children', options?.children ?? false);
     if (checkFlag('dead', options?.dead)) requireCapability(this.storage.capabilities, 'cancelsDead', 'dead');
     const states = checkStates(options?.states);
@@ -444,7 +445,7 @@ export class QueueService {
   /** Retries the job with all of its saved steps. This form can be passed as a callback, for example to `map`. */
   retry(id: string): Promise<Job>;
   async retry(id: string, options?: { from?: string }): Promise<Job> {
-    if (typeof options !== 'number') this.#warnings.warnIfUnknown('retry', options, ['from']);
+    if (typeof options !== 'number') checkOptionNames('retry', options, ['from']);
     this.#assertAccepting();
     const retry = async (): Promise<Job> => toJob(await shown(this.storage, await this.storage.redrive(id)));
     return options?.from === undefined ? retry() : retryFrom(this.storage, id, options.from, retry);
@@ -459,6 +460,7 @@ export class QueueService {
    * only a failed step of that clean-up.
    */
   async previewRetry(id: string, options: { from: string }): Promise<{ forgets: readonly string[]; keeps?: readonly string[] }> {
+    checkOptionNames('previewRetry', options, ['from']);
     const { names, keeps } = (await prepareRetry(this.storage, id, options?.from)).plan;
     return { forgets: names, ...(keeps && { keeps }) };
   }
@@ -486,7 +488,7 @@ export class QueueService {
   /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */
   runNow(id: string): Promise<Job>;
   async runNow(id: string, extra?: unknown): Promise<Job> {
-    this.#warnings.warnIfOptions('runNow', extra);
+    rejectOptions('runNow', extra);
     return toJob(await shown(this.storage, await this.#edits.runNow(id, await getIfAllowed(this.storage, id))));
   }
 
@@ -502,13 +504,12 @@ export class QueueService {
 
   /** Deletes a job that is not running, which frees its id and keys. Resolves with false if it does not exist. Rejects with `not_finished`. */
   delete(id: string): Promise<boolean>;
-  delete(id: string, extra?: unknown): Promise<boolean> {
-    this.#warnings.warnIfOptions('delete', extra);
+  async delete(id: string, extra?: unknown): Promise<boolean> {
+    rejectOptions('delete', extra);
     this.#waits.forget(id);
-    return this.storage.deleteJob(id).then(async (isDeleted) => {
-      await this.#cancelledRuns.remove(id);
-      return isDeleted;
-    });
+    const isDeleted = await this.storage.deleteJob(id);
+    await this.#cancelledRuns.remove(id);
+    return isDeleted;
   }
 
   /** Lists the storage's queues that are paused or have ready or active jobs, sorted by name. `fleet.queueSettings()` lists idle ones. */
@@ -522,10 +523,11 @@ export class QueueService {
    * still accepted. Rejects with `invalid_argument` if 100 queues are already paused.
    * @param options.forMs resumes the queue after this many milliseconds. It never shortens an existing pause.
    */
-  pause(queue: string, options?: { forMs?: number }): Promise<void> {
-    this.#warnings.warnIfUnknown('pause', options, ['forMs']);
-    this.#warnings.warnIfTimestamp('pause', 'forMs', options?.forMs);
-    return this.storage.pause(queue, { forMs: options?.forMs }).then(() => this.pool?.releasePrefetched(queue));
+  async pause(queue: string, options?: { forMs?: number }): Promise<void> {
+    checkOptionNames('pause', options, ['forMs']);
+    rejectTimestamp('forMs', options?.forMs);
+    await this.storage.pause(queue, { forMs: options?.forMs });
+    this.pool?.releasePrefetched(queue);
   }
 
   /** Resumes a paused queue. Does nothing if the queue is not paused. */
@@ -535,7 +537,8 @@ export class QueueService {
 
   /** Lists the groups of a queue that have the most waiting jobs, and why they wait. In a very large queue the list can be partial. */
   async groups(queue: string, query: GroupQuery = {}): Promise<GroupList> {
-    const { limit, key } = checkOptions('groups', query, { limit: is.anything, key: is.anything });
+    checkOptionNames('groups', query, ['limit', 'key']);
+    const { limit, key } = query;
     return this.storage.groups(queue, { limit, key: key === undefined ? key : searchedKey('key', key) });
   }
 
@@ -545,8 +548,9 @@ export class QueueService {
    */
   async pauseGroup(queue: string, key: string, options: { forMs?: number } = {}): Promise<void> {
     const groupKey = searchedKey('key', key);
-    await this.storage.pauseGroup(queue, groupKey, checkOptions('pauseGroup', options, { forMs: is.anything }));
-    this.#warnings.warnIfTimestamp('pauseGroup', 'forMs', options?.forMs);
+    checkOptionNames('pauseGroup', options, ['forMs']);
+    rejectTimestamp('forMs', options.forMs);
+    await this.storage.pauseGroup(queue, groupKey, { forMs: options.forMs });
     this.pool?.releasePrefetched(queue, groupKey);
   }
 
@@ -569,6 +573,7 @@ export class QueueService {
    * With `sample`, the storage may count only the first few jobs of a long queue, which is cheaper for frequent calls.
    */
   async unserved(options?: { readonly sample?: boolean }): Promise<readonly UnservedJobs[]> {
+    checkOptionNames('unserved', options, ['sample']);
     return (await this.pool?.unserved(options?.sample)) ?? [];
   }
 
@@ -595,6 +600,11 @@ export class QueueService {
     if (this.storage.capabilities.persistent && (state === 'open' || state === 'full')) return;
     throw new OrchdError('draining', 'this process is shutting down and accepts no jobs');
   }
+}
+
+/** Rejects options that are passed to a method without any. Other values can be the extra arguments of a callback, as in `ids.map`. */
+function rejectOptions(method: string, extra: unknown): void {
+  if (typeof extra === 'object') checkOptionNames(method, extra, []);
 }
 
 function within(transaction: AnyTransaction | undefined): TransactionOption {

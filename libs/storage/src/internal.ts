@@ -16,7 +16,18 @@ export { declaredRunOf, parseRunId, pendingRunOf, SCHEDULED_AT_ENTRY, scheduledA
 export { DEATH_NOTICES } from './contract/shared-records.js';
 export { NO_RETRY_SIGNAL } from './contract/signals.js';
 export { isJobExporter, isJobImporter } from './contract/storage-adapter.js';
-export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
+export {
+  checkChoice,
+  checkDuration,
+  checkFlag,
+  checkInteger,
+  checkObject,
+  checkOptionNames,
+  checkOptions,
+  is,
+  shownValue,
+  type Check,
+} from './contract/value-checks.js';
 export { refuseUnknownOptions, type OptionChecks } from './contract/value-checks.js';
 export { BEFORE_NEXT_POLL } from './long-poll/pending-claims.js';
 export { renewAfterStall } from './outage/renew-after-stall.js';

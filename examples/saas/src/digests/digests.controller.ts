@@ -14,7 +14,7 @@ export class DigestsController {
   async subscribe(@UserId() userId: string, @Body('timeZone') timeZone?: string): Promise<void> {
     try {
       const schedule = { ...sendDigest.request({ userId }), cron: '0 8 * * MON', timeZone };
-      await this.queue.schedules.put(`digest:${userId}`, schedule, { strict: true });
+      await this.queue.schedules.put(`digest:${userId}`, schedule);
     } catch (error) {
       throw error instanceof InvalidArgumentError ? new BadRequestException(error.message) : error;
     }

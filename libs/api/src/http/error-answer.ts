@@ -79,7 +79,7 @@ export function errorAnswer(error: unknown): ErrorAnswer {
   if (isUndecryptable(error)) return answer('conflict', problemOf(error));
   if (error instanceof InvalidArgumentError) {
     const field = snakeCase(error.field);
-    const problem = problemOf(error).replace(/(?<=^cannot be combined with )\w+$/, snakeCase);
+    const problem = problemOf(error).replace(/(?<=^cannot be combined with |, use )\w+$/, snakeCase);
     return answer(error.code, `${field}: ${problem}`, { [field]: problem });
   }
   if (error instanceof OrchdError) return answer(error.code, error.message);

@@ -51,7 +51,7 @@ export class SchedulesController {
   @Post('preview')
   @Operation({ id: 'previewSchedule', scope: 'read', body: ScheduleTimingDto, responses: { 200: 'The runs.' } })
   preview(@Req() http: HttpRequest): NextRunsDto {
-    return { next_runs: this.queue.schedules.preview(toScheduleTiming(readBody(ScheduleTimingDto, http)), { strict: true }) };
+    return { next_runs: this.queue.schedules.preview(toScheduleTiming(readBody(ScheduleTimingDto, http))) };
   }
 
   /** Get a schedule with its payload. */
@@ -75,10 +75,7 @@ export class SchedulesController {
     const body = readBody(ScheduleRequestDto, http);
     const checkPayload = this.options.payloads?.checks.get(body.type);
     if (checkPayload) assertValid(checkPayload, body.payload, 'payload');
-    const schedule = await this.queue.schedules.put(http.params.name, toScheduleRequest(body), {
-      ifVersion: body.if_version,
-      strict: true,
-    });
+    const schedule = await this.queue.schedules.put(http.params.name, toScheduleRequest(body), { ifVersion: body.if_version });
     reply.status(schedule.created ? 201 : 200);
     return this.#logChange(schedule, 'saved');
   }
@@ -120,7 +117,7 @@ export class SchedulesController {
   #toDto(schedule: Schedule): ScheduleDto {
     const { cron, timeZone, everyMs, startAt, endAt, nextAt, payload, meta, maxRuns = Infinity, runCount = 0 } = schedule;
     const timing = { cron: cron ?? undefined, timeZone: timeZone ?? undefined, everyMs: everyMs ?? undefined, startAt, endAt };
-    const runs = nextAt === null ? [] : this.queue.schedules.preview(timing).filter((at) => at >= nextAt);
+    const runs = nextAt === null ? [] : this.queue.schedules.preview(timing, { strict: false }).filter((at) => at >= nextAt);
     // A preview omits a run that is already due, such as the first run of a schedule that starts now.
     if (nextAt !== null && runs[0] !== nextAt && !schedule.overdue) runs.unshift(nextAt);
     return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs.slice(0, Math.min(3, maxRuns - runCount)) };

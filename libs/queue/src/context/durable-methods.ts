@@ -6,6 +6,7 @@ import type { JobContext } from '../handler/job-context.js';
 import type { Eventual } from '../handler/observable.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../handler/step-options.js';
 import { parsePayload, type Job } from '../job/job.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from './context-port.js';
 import { childOutcomes, type ChildRequests } from './children.js';
 import { FanOut } from './fan-out.js';
@@ -110,12 +111,10 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
   };
 
   readonly save = (cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void> => {
-    if (Object.keys(options ?? {}).some((name) => name !== 'transaction')) {
-      reportLoss(this.port, 'ctx.save ignored an option: it takes a cursor and { transaction }');
-    }
     const previous = this.#lastSave;
     const saving = this.#scheduler.track(async () => {
       await previous;
+      for (const name in options) if (name !== 'transaction') throw invalidArgument(name, 'is not an option of ctx.save');
       await this.#history.commit();
       await this.#log.save('cursor', CURSOR, cursor, options?.transaction);
       this.#isCursorInDoubt = options?.transaction !== undefined;
@@ -187,6 +186,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
       throw invalidArgument('name', `is missing. Write ctx.sleep('name', ${String(name)})`);
     const ms = durationOf('ms', requestedMs);
     const state = this.#log.stamped(await this.#log.named('sleep', name, stateOf));
+    if (state.until === undefined) rejectTimestamp('ms', ms, 'Subtract the current time before you pass it to ctx.sleep');
     await this.#wait(call, () => this.port.call('wait', { kind: 'sleep', name, ms, state }));
   }
 
@@ -213,7 +213,10 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     for (const option in others) throw invalidArgument(option, 'is not an option of ctx.children');
     if (typeof inheritMeta !== 'boolean') throw invalidArgument('inheritMeta', 'must be true or false');
     const ms = durationOf('timeoutMs', timeoutMs);
-    const state = await this.#log.named('children', name, (saved) => this.#fanOut.enqueue(name, requests, stateOf(saved), inheritMeta));
+    const state = await this.#log.named('children', name, (saved) => {
+      if (!saved) rejectTimestamp('timeoutMs', ms);
+      return this.#fanOut.enqueue(name, requests, stateOf(saved), inheritMeta);
+    });
     if ('retryInMs' in state)
       return this.#scheduler.stop(call, new Error('the storage is full'), { verb: 'snooze', inMs: state.retryInMs });
     if ('error' in state) return this.#history.deliverFailure(call, state);

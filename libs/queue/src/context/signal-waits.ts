@@ -5,6 +5,7 @@ import { shorten } from '../handler/failure-text.js';
 import { parseStored } from '../job/job.js';
 import { stringify } from '../job/json-text.js';
 import { validate, type Schema } from '../job/schema.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { ContextPort, SignalRequest } from './context-port.js';
 import type { StepLog } from './step-log.js';
@@ -37,6 +38,7 @@ export class SignalWaits {
     inTurn: (ask: () => Promise<boolean>) => Promise<void>,
   ): Promise<SignalOutcome> {
     let state = await this.log.named('signal', name, () => this.log.value<SignalState>('signal', name));
+    if (state?.until === undefined && state?.seq === undefined) rejectTimestamp('timeoutMs', timeoutMs);
     await inTurn(async () => {
       if (state?.seq === undefined && !state?.timedOut) state = await this.#take({ name, signal, timeoutMs, state }, schema);
       return state === undefined;

@@ -5,7 +5,7 @@ import { invalidArgument, savedError } from '../handler/context-errors.js';
 import type { StepAttempt } from '../handler/durable-context.js';
 import { causesOf, errorFields, failureText, stackOf } from '../handler/failure-text.js';
 import { isDeliberate, outcomeOf } from '../handler/handler-outcome.js';
-import { checkStepOptions, mergeStepOptions, type StepOptions } from '../handler/step-options.js';
+import { checkStepOptions, mergeStepOptions, rejectStepTimestamps, type StepOptions } from '../handler/step-options.js';
 import type { Job } from '../job/job.js';
 import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from './context-port.js';
 import type { Call } from './pause-order.js';
@@ -21,10 +21,24 @@ interface AttemptStore {
   reread(): Promise<string | undefined>;
 }
 
-/** Validates the options of a call, and adds those of the handler. Returns undefined for a step without attempts. */
-export function optionsOf(port: ContextPort, { name, depth }: Call, given: StepOptions = {}): StepOptions | undefined {
-  const unknown = typeof given === 'object' ? checkStepOptions(given ?? {}) : [typeof given];
-  if (unknown.length > 0) reportLoss(port, `ctx.step ignored '${unknown[0]}': its options are maxAttempts, backoff and timeoutMs`);
+/**
+ * Validates the options of a call, and adds those of the handler. Returns undefined for a step without attempts.
+ *
+ * @param hasAttempts whether attempts are saved. Such a step continues despite mistakes that version 1.1.0 accepted.
+ */
+export function optionsOf(
+  port: ContextPort,
+  { name, depth }: Call,
+  given: StepOptions | undefined,
+  hasAttempts: boolean,
+): StepOptions | undefined {
+  if (typeof (given ?? {}) !== 'object') throw invalidArgument('options', 'must be { maxAttempts, backoff, timeoutMs }');
+  const [unknown] = checkStepOptions(given ?? {});
+  if (!hasAttempts) {
+    if (unknown !== undefined)
+      throw invalidArgument(unknown, 'is not an option of ctx.step, which takes maxAttempts, backoff and timeoutMs');
+    rejectStepTimestamps(given ?? {});
+  }
   const set = (['maxAttempts', 'backoff', 'timeoutMs'] as const).find((option) => given?.[option] !== undefined);
   if (set && depth > 0) throw invalidArgument(set, `cannot be used in step '${name}', because it is inside another step`);
   return depth > 0 ? undefined : mergeStepOptions(set && given, port.workflow.steps);

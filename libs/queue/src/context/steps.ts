@@ -97,7 +97,7 @@ export class Steps {
     if (state?.final && !this.history.isRevived(state, false)) return () => this.#afterFailure(call, state);
 
     if (typeof call.run !== 'function') throw invalidArgument('run', `must be a function (in step '${name}')`);
-    const options = optionsOf(this.port, call, given);
+    const options = optionsOf(this.port, call, given, state !== undefined);
     // What a step has saved decides which rules it follows, so that a deploy cannot change them halfway.
     if (!state && (failure || !options)) return this.#runWithoutAttempts(call, failure);
     call.options = options;

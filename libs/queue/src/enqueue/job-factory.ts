@@ -10,6 +10,7 @@ import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
 import { compositionOf, groupOf, isComposed } from '../job/composition.js';
 import { payloadText, toNewJob, withQueueDefaults, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
+import { rejectMistakes } from '../job/request-mistakes.js';
 import { scheduleRunOf } from '../job/schedule-run.js';
 import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
@@ -102,16 +103,17 @@ export class JobFactory {
   create(request: JobRequest, sentAs: unknown): NewJob {
     const { defaults } = request;
     const run = scheduleRunOf(request);
+    // A schedule was checked when it was created, and one that version 1.1.0 stored with a mistake must still run.
+    if (!run) rejectMistakes(request);
     // `defineJob` has checked the defaults that come straight from it.
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
-    const subject = `a '${String(request.type)}' job`;
-    const omit = this.warnings.omissionsOf(subject);
+    const omit = this.warnings.omissionsOf(`a '${String(request.type)}' job`);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs, omit);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
     if (run?.groupKey && !job.group && this.storage.capabilities.groups) Object.assign(job, { group: { key: run.groupKey, limit: 1 } });
     if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
-    warnOfRequest(this.warnings, subject, request, options);
+    warnOfRequest(this.warnings, request, options);
     if (!defaults) this.#assertRunnable(job, options);
     return job;
   }

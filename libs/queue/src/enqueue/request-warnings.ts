@@ -2,15 +2,8 @@ import type { HandlerOptions } from '../handler/handler.js';
 import type { JobDefaults, JobRequest } from '../job/job-request.js';
 import type { Warnings } from '../mistakes/warnings.js';
 
-const BACKOFF_OPTIONS = ['baseMs', 'capMs'];
-const HANDLER_BACKOFF_OPTIONS = [...BACKOFF_OPTIONS, 'delayMs', 'jitter'];
-
 /** Warns about the parts of a valid request that probably do not do what its author expects. */
-export function warnOfRequest(warnings: Warnings, subject: string, request: JobRequest, options: HandlerOptions): void {
-  warnings.warnIfTimestamp(subject, 'delayMs', request.delayMs, 'use runAt');
-  warnings.warnIfTimestamp(subject, 'debounce.ms', request.debounce?.ms);
-  warnings.warnIfTimestamp(subject, 'childrenTimeoutMs', request.childrenTimeoutMs);
-  warnings.warnIfUnknown('backoff of a job', request.backoff, BACKOFF_OPTIONS);
+export function warnOfRequest(warnings: Warnings, request: JobRequest, options: HandlerOptions): void {
   if (request.backoff && options.backoff?.delayMs !== undefined) {
     warnings.warn(`the backoff of a '${request.type}' job has no effect, because its handler sets backoff.delayMs`);
   }
@@ -24,7 +17,6 @@ export function warnOfRequest(warnings: Warnings, subject: string, request: JobR
 
 /** Warns about the parts of a handler's backoff that have no effect. */
 export function warnOfBackoff(warnings: Warnings, type: string, { backoff }: HandlerOptions, defaults: JobDefaults): void {
-  warnings.warnIfUnknown(`backoff of '${type}'`, backoff, HANDLER_BACKOFF_OPTIONS);
   const capMs = backoff?.capMs ?? defaults.backoff.capMs;
   if (backoff?.baseMs !== undefined && backoff.baseMs > capMs) {
     warnings.warn(`backoff.baseMs of '${type}' (${backoff.baseMs}) has no effect, because the cap is ${capMs}: raise backoff.capMs`);

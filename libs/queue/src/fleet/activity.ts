@@ -1,4 +1,5 @@
 import { InvalidArgumentError, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { checkOptionNames } from '@orchd/storage/internal';
 import {
   emptyRow,
   MINUTE_MS,
@@ -102,7 +103,9 @@ export class ActivityReader {
     private readonly own: FigureRecorder,
   ) {}
 
-  async read(queue?: string, { range = 'hour', type }: ActivityOptions = {}): Promise<FleetActivity> {
+  async read(queue?: string, options: ActivityOptions = {}): Promise<FleetActivity> {
+    checkOptionNames('activity', options, ['range', 'type']);
+    const { range = 'hour', type } = options;
     if (!Object.hasOwn(RANGES, range)) throw new InvalidArgumentError('range', 'must be hour, day or week');
     if (type !== undefined && typeof type !== 'string') throw new InvalidArgumentError('type', 'must be a string');
     const recent = await this.#current();

@@ -1,12 +1,10 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
 import { jsonText, type OnOmission } from '../job/json-text.js';
+import { invalidArgument } from '../mistakes/invalid-argument.js';
 import type { SavedFailure, StoredKind } from '../saved/step-format.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 
-/** `instanceof InvalidArgumentError` accepts the result, because it checks these properties. */
-export function invalidArgument(field: string, problem: string): Error {
-  return Object.assign(new Error(`${field}: ${problem}`), { name: 'OrchdError', code: 'invalid_argument', field, problem });
-}
+export { invalidArgument };
 
 /** Describes a step or a wait as the handler has written it. */
 export function waitCall(kind: StoredKind, name: string): string {

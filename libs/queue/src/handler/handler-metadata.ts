@@ -26,8 +26,6 @@ export interface JobHandlerMetadata {
   readonly defined?: HandlerOptions;
   /** Absent if the decorator is on the class. */
   readonly method?: string | symbol;
-  /** Whether it has replaced a lower decorator for the same type. */
-  readonly replacesAnother?: true;
 }
 
 export interface JobEventMetadata {

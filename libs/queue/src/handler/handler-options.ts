@@ -1,22 +1,14 @@
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage/core';
-import {
-  checkDuration,
-  checkObject,
-  checkOptions,
-  is,
-  rephrased,
-  shownValue,
-  type OptionChecks,
-  counterpartOf,
-} from '@orchd/storage/internal';
+import { checkObject, checkOptions, is, rephrased, shownValue, type OptionChecks, counterpartOf } from '@orchd/storage/internal';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
-import { checkGroupRate } from '../job/composition.js';
+import { checkGroupRate, checkMembers } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
 import { isSchema, type Schema } from '../job/schema.js';
+import { checkGivenDuration, isDuration } from '../mistakes/durations.js';
 import { Recurrence } from '../recurrence/job-schedule.js';
 import { RUN_IN, type BatchOptions, type HandlerOptions, type HandlerResourceLimits } from './handler.js';
 import { applyRules, rulesOf } from './payload-rules.js';
-import { checkStepOptions, type StepOptions } from './step-options.js';
+import { checkStepOptions, rejectStepTimestamps, type StepOptions } from './step-options.js';
 
 const megabytes = is.integer(1, 1024 * 1024);
 
@@ -26,7 +18,7 @@ export const REQUEST_DEFAULTS: OptionChecks<RequestDefaults> = {
   priority: is.integer(0, 9),
   maxAttempts: is.integer(1, LIMITS.attempts),
   maxRequeues: is.integer(0, LIMITS.attempts),
-  timeoutMs: is.duration(),
+  timeoutMs: isDuration(),
   backoff: checkBackoff,
   groupLimit: is.integer(1, LIMITS.groupLimit),
   groupRate: checkGroupRate,
@@ -39,8 +31,8 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
   runIn: is.oneOf(RUN_IN),
   cpuBound: is.boolean,
   atMostOnce: is.boolean,
-  heartbeatTimeoutMs: is.duration(1),
-  expireAfterMs: is.duration(1),
+  heartbeatTimeoutMs: isDuration(1),
+  expireAfterMs: isDuration(1),
   payload: checkSchema,
   result: checkSchema,
   group: checkGroupFunction,
@@ -94,11 +86,12 @@ function checkGroupFunction(field: string, group: unknown): void {
   if (typeof group !== 'function') throw new InvalidArgumentError(field, `must be a function of the payload, not ${shownValue(group)}`);
 }
 
-/** Unknown properties are allowed, because released versions ignore them. */
-function checkBackoff(field: string, { delayMs, baseMs, capMs, jitter = 0 }: BackoffOptions): void {
-  if (baseMs !== undefined) checkDuration(`${field}.baseMs`, baseMs);
-  if (capMs !== undefined) checkDuration(`${field}.capMs`, capMs);
-  if (delayMs !== undefined && typeof delayMs !== 'function') checkDuration(`${field}.delayMs`, delayMs);
+function checkBackoff(field: string, backoff: BackoffOptions): void {
+  checkMembers(field, backoff, ['baseMs', 'capMs', 'delayMs', 'jitter']);
+  const { delayMs, baseMs, capMs, jitter = 0 } = backoff;
+  if (baseMs !== undefined) checkGivenDuration(`${field}.baseMs`, baseMs);
+  if (capMs !== undefined) checkGivenDuration(`${field}.capMs`, capMs);
+  if (delayMs !== undefined && typeof delayMs !== 'function') checkGivenDuration(`${field}.delayMs`, delayMs);
   if (delayMs !== undefined && (baseMs ?? capMs) !== undefined) {
     throw new InvalidArgumentError(`${field}.delayMs`, 'cannot be combined with baseMs or capMs');
   }
@@ -111,10 +104,11 @@ export function checkSteps(field: string, steps: StepOptions): void {
   checkObject(field, steps);
   const [unknown] = checkStepOptions(steps, `${field}.`);
   if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of a step${counterpartOf(unknown)}`);
+  rejectStepTimestamps(steps, `${field}.`);
 }
 
 function checkBatch(field: string, batch: BatchOptions): void {
-  is.object<BatchOptions>({ size: is.integer(1, LIMITS.claim), waitMs: is.duration() })(field, batch as never);
+  is.object<BatchOptions>({ size: is.integer(1, LIMITS.claim), waitMs: isDuration() })(field, batch as never);
   for (const name of ['size', 'waitMs'] as const) {
     if (batch[name] === undefined) throw new InvalidArgumentError(`${field}.${name}`, 'is missing');
   }

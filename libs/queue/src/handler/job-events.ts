@@ -1,7 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import { InvalidArgumentError, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { checkOptionNames } from '@orchd/storage/internal';
 import { inCleanContext } from '@orchd/storage/internal';
-import { Warnings } from '../mistakes/warnings.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { hasEncryptedMessage, shown } from '../job/unreadable.js';
 import { defaultLog, jobLog, type Log } from '../logging/log.js';
@@ -69,7 +69,6 @@ export class JobEvents {
   /** The deliveries whose cancellation has been emitted. A late result reports the same delivery again. */
   readonly #cancelled = new WeakSet<JobRecord>();
   readonly #log: Log;
-  readonly #warnings: Warnings;
   #stop = new AbortController();
   #running = 0;
   /** The listeners that have been called and have not finished. */
@@ -82,7 +81,6 @@ export class JobEvents {
   /** @param log receives the errors that listeners throw */
   constructor(log: Log = defaultLog('JobEvents')) {
     this.#log = log;
-    this.#warnings = new Warnings(log);
   }
 
   /** @internal Whether no listener is running or about to run. */
@@ -92,13 +90,13 @@ export class JobEvents {
 
   /**
    * Adds a listener, which is called after the storage has recorded the event. Workers do not wait for it, but a shutdown does, so it
-   * must not await `close()`. Errors that it throws are logged. Throws `invalid_argument` for an unknown event.
+   * must not await `close()`. Errors that it throws are logged. Throws `invalid_argument` for an unknown event or option.
    *
    * @param options restricts the listener to the jobs of a type or a queue
    */
   on(event: JobEventName, listener: JobListener, options: JobEventFilter = {}): void {
     if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
-    this.#warnings.warnIfUnknown(`a listener of '${event}'`, options, ['type', 'queue']);
+    checkOptionNames(`a listener of '${event}'`, options, ['type', 'queue']);
     this.#subscriptions.push({ event, listener, type: options.type, queue: options.queue });
     this.onListener?.(event);
   }

@@ -1,6 +1,7 @@
 // Threads and processes load this file, so it cannot use the option checks of the storage package.
 import { inspect } from 'node:util';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import { invalidArgument } from './context-errors.js';
 
 /** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
@@ -29,6 +30,11 @@ export function checkStepOptions({ maxAttempts, timeoutMs, backoff, ...others }:
   checkInteger(`${prefix}maxAttempts`, maxAttempts, 1, MAX_ATTEMPTS);
   checkInteger(`${prefix}timeoutMs`, timeoutMs, 0, MAX_TIMEOUT_MS);
   return [...Object.keys(others), ...(backoff === undefined ? [] : checkBackoff(`${prefix}backoff`, backoff))];
+}
+
+/** Throws `invalid_argument` if a delay of the backoff is a timestamp. */
+export function rejectStepTimestamps({ backoff }: StepOptions, prefix = ''): void {
+  for (const name of ['baseMs', 'capMs', 'delayMs'] as const) rejectTimestamp(`${prefix}backoff.${name}`, backoff?.[name]);
 }
 
 /** Returns undefined if neither is given. */

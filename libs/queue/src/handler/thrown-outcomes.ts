@@ -1,6 +1,8 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
+import { checkOptionNames } from '@orchd/storage/internal';
 import { retryAfterMs, type ResponseWithHeaders } from '../backoff/retry-after.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import { recognizeAcrossCopies } from './across-copies.js';
 import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome, type RateLimitScope } from './handler-outcome.js';
@@ -40,7 +42,7 @@ export class SnoozeJob extends Error {
 
   /**
    * @param ms the delay in milliseconds. Fractions are rounded up, and a negative delay counts as 0. Throws `invalid_argument` if it is not
-   * a finite number.
+   * a finite number, or is a timestamp.
    */
   constructor(ms: number) {
     const inMs = delayOf('SnoozeJob', 'ms', ms);
@@ -77,15 +79,14 @@ export class RateLimited extends Error {
 
   /**
    * @param msOrResponse the delay in milliseconds, or an HTTP response with a `Retry-After` or `X-RateLimit-Reset` header. Throws
-   * `invalid_argument` for any other value.
+   * `invalid_argument` for any other value, including a timestamp.
    * @param options.defaultMs the delay if the response specifies none. Defaults to 10,000.
    * @param options.scope `'group'` holds only the job's group, for a quota per customer. If the job has no group, or the storage cannot
    * hold one, only the job waits. Defaults to `'queue'`.
    */
-  constructor(
-    msOrResponse: number | ResponseWithHeaders,
-    { defaultMs = 10_000, scope = 'queue' }: { readonly defaultMs?: number; readonly scope?: RateLimitScope } = {},
-  ) {
+  constructor(msOrResponse: number | ResponseWithHeaders, options: { readonly defaultMs?: number; readonly scope?: RateLimitScope } = {}) {
+    checkOptionNames('RateLimited', options, ['defaultMs', 'scope']);
+    const { defaultMs = 10_000, scope = 'queue' } = options;
     if (scope !== 'queue' && scope !== 'group') throw new InvalidArgumentError('scope', "of RateLimited must be 'queue' or 'group'");
     const fallbackMs = delayOf('RateLimited', 'defaultMs', defaultMs);
     const inMs = hasHeaders(msOrResponse) ? (retryAfterMs(msOrResponse) ?? fallbackMs) : delayOf('RateLimited', 'ms', msOrResponse);
@@ -100,6 +101,7 @@ function hasHeaders(value: unknown): value is ResponseWithHeaders {
 }
 
 function delayOf(subject: string, field: string, ms: number): number {
+  rejectTimestamp(field, ms, `Subtract the current time before you pass it to ${subject}`);
   if (Number.isFinite(ms) && ms <= LIMITS.durationMs) return Math.max(0, Math.ceil(ms));
   // The members of an object are not shown, because an HTTP client's error may contain credentials.
   throw new InvalidArgumentError(

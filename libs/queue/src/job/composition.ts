@@ -86,10 +86,12 @@ function rejectCombination(request: JobRequest, field: keyof JobRequest, others:
   if (other !== undefined) throw new InvalidArgumentError(field, `cannot be combined with ${other}`);
 }
 
-function checkMembers(field: string, value: object, known: readonly string[]): void {
+/** Throws `invalid_argument` unless a nested option is an object with only the known members. */
+export function checkMembers(field: string, value: object, known: readonly string[]): void {
   if (typeof value !== 'object' || value === null) throw new InvalidArgumentError(field, `must be { ${known.join(', ')} }`);
-  const unknown = Object.keys(value).find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of ${field}`);
+  const unknown = Object.entries(value).find(([name, member]) => member !== undefined && !known.includes(name))?.[0];
+  if (unknown !== undefined)
+    throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of ${field}, which takes ${known.join(', ')}`);
 }
 
 /** Every key that orchd derives starts with this. A user's key that does so is hashed too, so the two kinds do not collide. */

@@ -2,7 +2,6 @@ import { InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, ListQuery } from '@orchd/storage/core';
 import {
   checkChoice,
-  checkDuration,
   checkObject,
   checkOptions,
   is,
@@ -12,6 +11,7 @@ import {
   type OptionChecks,
 } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';
+import { checkGivenDuration } from '../mistakes/durations.js';
 import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
@@ -94,7 +94,7 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
   const { states = rules.defaultStates ?? rules.states, olderThanMs, ...others } = filter;
   checkChoices('states', states, rules.states);
   if (action === 'retry' && states.includes('cancelled')) requireCapability(host.storage.capabilities, 'edits', 'states');
-  if (olderThanMs !== undefined) checkDuration('olderThanMs', olderThanMs);
+  if (olderThanMs !== undefined) checkGivenDuration('olderThanMs', olderThanMs);
   const { query, tests } = splitFilter(others);
   const now = await host.storage.wallTime();
   const asOf = Math.min(now, options.asOf ?? Infinity);

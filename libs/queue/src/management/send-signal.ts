@@ -1,5 +1,5 @@
 import { InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
-import { checkObject, checkOptions, is } from '@orchd/storage/internal';
+import { checkObject, checkOptionNames } from '@orchd/storage/internal';
 import { rejectReservedSignal, type SignalOptions } from '../handler/define-signal.js';
 import type { SignalDefinition } from '../handler/durable-context.js';
 import type { Warnings } from '../mistakes/warnings.js';
@@ -17,7 +17,7 @@ export async function sendSignal(
   options: SignalOptions,
 ): Promise<{ created: boolean }> {
   checkObject('options', options);
-  checkOptions('signal', options, { key: is.anything, transaction: is.anything });
+  checkOptionNames('signal', options, ['key', 'transaction']);
   const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
   rejectReservedSignal(signal.name);
   const text = signalText(value, warnings.omissionsOf(`the signal '${String(signal.name)}'`));

@@ -88,7 +88,7 @@ it.each([
 
 it('warns once per type about schedules that run 60 times in a row', async () => {
   f.registry.register('digest', () => undefined, { schedules: { early: { cron: '* 3 1 1 *' }, late: { cron: '* 4 1 1 *' } } });
-  for (let i = 0; i < 110; i++) await producer.schedules.put(`secret-${i}`, { type: 'poll', cron: `* ${i % 3} 1 1 *` }, { strict: true });
+  for (let i = 0; i < 110; i++) await producer.schedules.put(`secret-${i}`, { type: 'poll', cron: `* ${i % 3} 1 1 *` });
   await producer.schedules.put('other', { type: 'sync', cron: '* 3 1 1 *' });
   expect(about('60 times').map((line) => line.split("'")[1])).toEqual(['digest', 'poll', 'sync']);
   expect(warnings.join()).not.toContain('secret');

@@ -1,5 +1,6 @@
 import { Test } from '@nestjs/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
+import { RateLimited } from '../handler/thrown-outcomes.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { silentLog } from '../logging/log.js';
@@ -60,22 +61,67 @@ describe('a class with two @JobHandler decorators', () => {
   });
 });
 
-it.each<[string, (queue: Queue) => unknown]>([
-  ["'statuses'", (q) => q.list({ statuses: ['dead'] } as never)],
-  ["'recursive'", (q) => q.cancel('a', { recursive: true } as never)],
-  ["'fromStep'", (q) => q.cancel('a').then(() => q.retry('a', { fromStep: 'charge' } as never))],
-  ["'step'", (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
-  ["'once'", (q) => q.on('done', () => undefined, { once: true } as never)],
-  ["'type'", (q) => q.schedules.list({ type: 'mail' } as never)],
-  ["'payload'", (q) => q.schedules.run('nightly', { payload: 1 } as never)],
-  ["'count'", (q) => q.schedules.preview({ everyMs: 1000 }, { count: 9 } as never)],
-  ['delete takes no options', (q) => q.delete(...(['a', { children: true }] as unknown as [string]))],
-])('warns about %s instead of ignoring or rejecting it', async (text, call) => {
+it.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['delayMs', (q) => q.enqueue({ type: 'mail' }, { delayMs: 5 } as never)],
+  ['atomic', (q) => q.enqueueMany([{ type: 'mail' }], { atomic: true } as never)],
+  ['backoff.type', (q) => q.enqueue({ type: 'mail', backoff: { type: 'fixed' } as never })],
+  ['backoff', (q) => q.enqueue({ type: 'mail', backoff: 5000 as never })],
+  ['jobs[0].children[0].backoff.jitter', (q) => q.enqueueMany([{ type: 'a', children: [{ type: 'b', backoff: { jitter: 1 } }] as never }])],
+  ['statuses', (q) => q.list({ statuses: ['dead'] } as never)],
+  ['brief', (q) => q.get('a', { brief: true } as never)],
+  ['recursive', (q) => q.cancel('a', { recursive: true } as never)],
+  ['fromStep', (q) => q.retry('a', { fromStep: 'charge' } as never)],
+  ['step', (q) => q.previewRetry('a', { step: 'charge' } as never)],
+  ['step', (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
+  ['timeout', (q) => q.waitFor('a', { timeout: 5 } as never)],
+  ['options', (q) => q.result('a', 5000 as never)],
+  ['options', (q) => q.enqueueAndWait({ type: 'mail' }, 5000 as never)],
+  ['options', (q) => q.pause('default', 5000 as never)],
+  ['options', (q) => q.pauseGroup('default', 'acme', 5000 as never)],
+  ['period', (q) => q.fleet.activity('default', { period: 'day' } as never)],
+  ['type', (q) => q.schedules.list({ type: 'mail' } as never)],
+  ['payload', (q) => q.schedules.run('nightly', { payload: 1 } as never)],
+  ['children', (q) => q.delete(...(['a', { children: true }] as unknown as [string]))],
+  ['force', (q) => q.runNow(...(['a', { force: true }] as unknown as [string]))],
+  ['force', (q) => q.update(...(['a', { priority: 1 }, { force: true }] as unknown as [string, object]))],
+])('rejects the unknown option %s of a call, and changes nothing', async (field, call) => {
   const producer = await open();
-  await producer.enqueue({ type: 'mail', id: 'a' });
+  await producer.enqueue({ type: 'mail', id: 'a', delayMs: 3_600_000 });
   await producer.schedules.put('nightly', { type: 'mail', cron: '0 3 * * *' });
-  await call(producer);
-  expect(warnings).toEqual([expect.stringContaining(text)]);
+  const state = () => Promise.all([producer.list(), producer.queues(), producer.groups('default')]);
+  const before = await state();
+  await expect(call(producer)).rejects.toMatchObject({ code: 'invalid_argument', field });
+  expect(await state()).toEqual(before);
+});
+
+it.each<[string, (queue: Queue) => unknown]>([
+  ['once', (q) => q.on('done', () => undefined, { once: true } as never)],
+  ['count', (q) => q.schedules.preview({ everyMs: 1000 }, { count: 9 } as never)],
+  ['queues', () => OrchdTestingModule.forRoot({ queues: {} } as never)],
+  ['group', () => new RateLimited(1000, { group: true } as never)],
+])('throws for the unknown option %s of a synchronous call', async (field, call) => {
+  const producer = await open();
+  expect(() => call(producer)).toThrow(expect.objectContaining({ code: 'invalid_argument', field }));
+});
+
+it.each<[string, object]>([
+  ['schedules', { schedules: 'false' }],
+  ['healthCheck', { healthCheck: 'true' }],
+  ['autoStart', { autoStart: '0' }],
+  ['backoff.delay', { handlers: { mail: { handle: () => null, backoff: { delay: 5000 } } } }],
+  ['backoff', { handlers: { mail: { handle: () => null, backoff: 5000 } } }],
+  [
+    'schedules.often.backoff.delay',
+    { handlers: { mail: { handle: () => null, schedules: { often: { everyMs: 1000, backoff: { delay: 5 } } } } } },
+  ],
+])('does not start with a mistake in %s', async (field, options) => {
+  await expect(open(options)).rejects.toMatchObject({ code: 'invalid_argument', field });
+});
+
+it('accepts an unknown option without a value, and the index that map passes', async () => {
+  const producer = await open({ schedules: null as never });
+  await producer.enqueue({ type: 'mail', id: 'a', backoff: { delayMs: undefined } as object }, { delayMs: undefined } as object);
+  expect(await Promise.all(['a'].map(producer.get.bind(producer)))).toMatchObject([{ id: 'a' }]);
 });
 
 it('rejects a transaction in every change that cannot join it', async () => {

@@ -67,9 +67,9 @@ function declareClass(target: Type, declared: JobHandlerMetadata): void {
   Injectable(Reflect.getOwnMetadata('scope:options', target) as InjectableOptions | undefined)(target);
   // A subclass with its own decorator does not inherit the types of its base class.
   const others = (Reflect.getOwnMetadata(JOB_HANDLER_METADATA, target) ?? []) as JobHandlerMetadata[];
-  const kept = others.filter(({ type }) => type !== declared.type);
-  const own: JobHandlerMetadata = kept.length < others.length ? { ...declared, replacesAnother: true } : declared;
-  Reflect.defineMetadata(JOB_HANDLER_METADATA, [own, ...kept], target);
+  if (others.some(({ type }) => type === declared.type))
+    throw new InvalidArgumentError('JobHandler', `of '${declared.type}' is repeated. Put all its options and schedules in one decorator`);
+  Reflect.defineMetadata(JOB_HANDLER_METADATA, [declared, ...others], target);
 }
 
 function declareMethod(prototype: object, declared: JobHandlerMetadata): void {

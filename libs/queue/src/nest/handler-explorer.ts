@@ -18,7 +18,6 @@ import { nestLog } from './nest-log.js';
 const ENHANCERS = ['__guards__', '__pipes__', '__interceptors__', '__exceptionFilters__'];
 const HTTP_STRATEGY =
   "The ContextIdStrategy does not accept jobs, so each job gets new durable providers. Make it read the job's payload or meta";
-const REPEATED = 'has several @JobHandler decorators, and only the top one applies. Put all its options and schedules in one decorator';
 const LAZY =
   'has its handler in a lazily loaded module, which is not scanned. Move the handler to an imported module, and load the rest from there';
 
@@ -89,7 +88,6 @@ export class HandlerExplorer implements OnModuleInit {
     const computed = withoutUndefined(await lastValue(factory?.createHandlerOptions?.()));
     for (const declared of metadata) {
       const { type, method } = declared;
-      if (declared.replacesAnother) this.#warnings.warn(`'${type}' ${REPEATED}`);
       const { module, ...options } = optionsOf(declared, computed);
       const cleanUp = cleanUps.find((each) => each.type === type) ?? cleanUps.find((each) => each.type === undefined);
       if (cleanUp)

@@ -96,7 +96,7 @@ it.each([
   expect(warnings.join()).not.toContain('init()');
 });
 
-it('warns once about several decorators for one type, but not about other types or a subclass', async () => {
+it('rejects a second decorator for one type, but not for another type or in a subclass', () => {
   @JobHandler('export')
   class Base {
     handle() {
@@ -105,11 +105,8 @@ it('warns once about several decorators for one type, but not about other types 
   }
   @JobHandler('export')
   @JobHandler('report', { maxAttempts: 1 })
-  @JobHandler('report', { maxAttempts: 2 })
-  @JobHandler('report', { maxAttempts: 3 })
   class Report extends Base {}
-  const { app, warnings } = await compile({}, [Report]);
-  await app.init();
-  await app.close();
-  expect(warnings.filter((line) => line.includes('decorators'))).toEqual([expect.stringContaining("'report' has several")]);
+  expect(() => JobHandler('report', { maxAttempts: 2 })(Report)).toThrow(
+    expect.objectContaining({ code: 'invalid_argument', message: expect.stringContaining("of 'report' is repeated") }),
+  );
 });

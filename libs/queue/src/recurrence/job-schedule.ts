@@ -4,8 +4,9 @@ import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
 import { checkNewJob, counterpartOf, rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
+import { rejectMistakes } from '../job/request-mistakes.js';
 import { asScheduleRun } from '../job/schedule-run.js';
-import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
+import { assertUnambiguous, readTiming, type NextRun, type ScheduleTiming } from './timing.js';
 
 /** The id of a regular run ends with a colon and a timestamp of this length. */
 const RUN_SUFFIX_LENGTH = 25;
@@ -94,7 +95,9 @@ export class Recurrence {
     this.skipsOverlap = schedule.overlap === 'skip';
     this.job = asScheduleRun({ type, payload: schedule.payload ?? null, ...jobOptionsOf(schedule) }, `${type}:${name}`, this.skipsOverlap);
     const checkJob = (): void => {
+      assertUnambiguous(schedule);
       checkOverlap(schedule.overlap);
+      rejectMistakes(this.job);
       checkNewJob(toNewJob(this.job, {}, ANY_DEFAULTS, null));
       if (this.job.group !== undefined) groupOf(this.job.group, type, groupDefaults);
     };

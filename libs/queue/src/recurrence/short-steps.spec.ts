@@ -46,7 +46,7 @@ describe('A cron step without a range', () => {
     const report = { handle: () => null, schedules: { declared: { cron: '5/15 * * * *' } } };
     const queue = await createQueue({ storage: 'memory', handlers: { report } });
     try {
-      await queue.schedules.put('stored', { type: 'report', cron: '0/5 * * * *' }, { strict: true });
+      await queue.schedules.put('stored', { type: 'report', cron: '0/5 * * * *' });
       expect((await queue.schedules.list()).map(({ cron }) => cron)).toEqual(['5-59/15 * * * *', '*/5 * * * *']);
     } finally {
       await queue.close();
@@ -62,23 +62,19 @@ describe('a step that matches every day, next to a restricted day field', () => 
     ['15 7 1/1 * FRI#3', '15 7 * * FRI#3'],
     ['15 7 13 * 0/1', '15 7 13 * *'],
     ['15 7 L * sun/1', '15 7 L * *'],
-  ])('runs %s daily with a warning, and strict advises %s for a new schedule', async (cron, advised) => {
-    const warnings: string[] = [];
-    const log = { debug: () => undefined, error: () => undefined, warn: (line: string) => warnings.push(line) };
-    const queue = await createQueue({
-      storage: 'memory',
-      log,
-      handlers: { report: { handle: () => null, schedules: { own: { cron } } } },
-    });
+  ])('reads a stored %s as daily, and advises %s for a new schedule', async (cron, advised) => {
+    const rejection = { field: expect.stringMatching(/cron$/), message: expect.stringContaining(`Write '${advised}'`) };
+    const handlers = { report: { handle: () => null, schedules: { own: { cron } } } };
+    await expect(createQueue({ storage: 'memory', handlers })).rejects.toMatchObject(rejection);
+    const queue = await createQueue({ storage: 'memory' });
     try {
-      const put = (name: string, text: string, strict: boolean) => queue.schedules.put(name, { type: 'report', cron: text }, { strict });
-      await expect(put('new', cron, true)).rejects.toMatchObject({ field: 'cron', message: expect.stringContaining(`Write '${advised}'`) });
-      await put('new', advised, true);
+      const put = (name: string, text: string, strict?: false) => queue.schedules.put(name, { type: 'report', cron: text }, { strict });
+      await expect(put('new', cron)).rejects.toMatchObject(rejection);
+      await put('new', advised);
       await put('old', cron, false);
-      expect(warnings.filter((line) => line.includes(advised)).map((line) => line.split("'")[1])).toEqual(['report:own', 'old']);
-      await expect(put('old', cron, true)).resolves.toMatchObject({ created: false });
+      await expect(put('old', cron)).resolves.toMatchObject({ created: false });
       const spanOf = (text: string) => {
-        const runs = queue.schedules.preview({ cron: text });
+        const runs = queue.schedules.preview({ cron: text }, { strict: false });
         return runs[2]! - runs[0]!;
       };
       expect(spanOf(cron)).toBe(2 * DAY_MS);

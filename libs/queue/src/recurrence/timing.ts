@@ -1,6 +1,7 @@
 import { Cron, CronPattern } from 'croner';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { readInstant, type Instant } from '../job/instant.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import { findAmbiguities } from './ambiguity.js';
 import { expandShortSteps } from './short-steps.js';
 import { trimSteppedRanges } from './stepped-ranges.js';
@@ -10,7 +11,7 @@ import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';
 export interface ScheduleTiming {
   /**
    * A cron expression: minute, hour, day of the month, month and weekday (Sunday is 0 or 7). An optional sixth field in front gives the seconds.
-   * Names such as `@daily` also work.
+   * Names such as `@daily` also work. An expression that means something else in another scheduler is rejected.
    */
   readonly cron?: string;
   /** The IANA name of the time zone for `cron`, such as `Europe/Berlin`. Default: `UTC`. */
@@ -87,8 +88,9 @@ function readRepetition({ cron, timeZone, everyMs }: ScheduleTiming, startAt: nu
   }
 }
 
-/** Throws `invalid_argument` if the expression or the time zone means something else in another system. */
+/** Throws `invalid_argument` if the expression or the time zone means something else in another system, or the interval is a timestamp. */
 export function assertUnambiguous(timing: ScheduleTiming): void {
+  rejectTimestamp('everyMs', timing.everyMs, 'To set the time of the first run, use startAt');
   const [ambiguity] = findAmbiguities(timing);
   if (ambiguity) throw new InvalidArgumentError(ambiguity.field, ambiguity.problem);
 }

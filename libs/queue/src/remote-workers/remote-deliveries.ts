@@ -6,6 +6,7 @@ import { shorten } from '../handler/failure-text.js';
 import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';
+import { rejectTimestamp } from '../mistakes/timestamps.js';
 import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
@@ -91,16 +92,17 @@ export class RemoteDeliveries {
 
   /** Records a failed attempt. Like `ack`, it also succeeds if the job no longer exists. */
   async nack(lease: Lease, failure: RemoteFailure): Promise<void> {
+    rejectTimestamp('retryInMs', failure.retryInMs);
     const error: JobError = { code: failure.dead ? 'discarded' : 'failed', message: shorten(failure.message, LIMITS.errorMessage) };
     await this.#fenced(this.#fail(await getPaced(this.storage, lease.id), lease, error, failure));
   }
 
   /** Returns the job to its queue after `inMs`, without using an attempt. */
   async release(lease: Lease, inMs = 0): Promise<void> {
+    rejectTimestamp('inMs', inMs);
     const job = await getPaced(this.storage, lease.id);
     await this.#fenced(this.storage.release(lease, { inMs }));
     if (job === null || !isHeld(job, lease)) return;
-    this.#events.warnIfTimestamp(job, 'in_ms', inMs);
     this.#delivered(job, 'snoozed');
   }
 
@@ -114,7 +116,6 @@ export class RemoteDeliveries {
     const disposition = dead ? { dead } : { retryInMs: retryInMs ?? repeatableBackoffMs(job, lease) };
     if (!isHeld(job, lease)) return this.storage.nack(lease, error, disposition, { remove: job.removeOnDead });
     await this.outcomes.nack({ job }, error, disposition);
-    this.#events.warnIfTimestamp(job, 'retry_in_ms', retryInMs);
     const state = dead === true || isLastAttempt(job) ? 'dead' : 'delayed';
     if (!job.cancelRequested) this.#events.emit({ kind: 'failed', job, state, error, isDeliberate: dead === true && !job.cleanUp });
     this.#delivered(job, error.code);

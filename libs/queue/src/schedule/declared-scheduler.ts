@@ -9,7 +9,7 @@ import { Warnings } from '../mistakes/warnings.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { cancelJob } from '../management/cancel-tree.js';
-import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
+import { burstWarning } from '../recurrence/ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { endProblem, portableCron } from '../recurrence/timing.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
@@ -105,7 +105,6 @@ export class DeclaredScheduler extends NotifiedService {
     this.#types.add(type);
     for (const [name, schedule] of Object.entries(schedules)) {
       const recurrence = new Recurrence(type, name, schedule, options);
-      for (const { problem } of findAmbiguities(schedule)) this.log.warn(`schedule '${type}:${name}': ${problem}`);
       const burst = burstWarning(type, schedule.cron);
       if (burst) this.#warnings.warn(burst, type);
       const ended = endProblem(schedule, this.clock.wallMs());

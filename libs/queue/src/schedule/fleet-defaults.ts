@@ -4,6 +4,7 @@ import type { JobFactory } from '../enqueue/job-factory.js';
 import { readLivingHeartbeats, type HeartbeatRecord, type ReportedOptions } from '../fleet/process.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { defaultsOf } from '../handler/define-job.js';
+import { carrying } from '../handler/payload-rules.js';
 import { payloadText, toNewJob, withQueueDefaults, type JobRequest, type RequestDefaults } from '../job/job-request.js';
 import { scheduleGroupKey } from '../job/schedule-run.js';
 import { whenReady } from '../job/schema.js';
@@ -115,10 +116,10 @@ export class FleetDefaults {
   }
 }
 
-/** Gives every option a value, so that no default of the enqueueing process applies. */
+/** Gives every option a value, so that no default of the enqueueing process applies. Like a definition's, they are not checked again. */
 function asDefaults(job: NewJob | JobRecord, { groupLimit, groupRate }: RequestDefaults): RequestDefaults {
   const { queue, priority = 5, maxAttempts, maxRequeues, timeoutMs = 0, backoff, removeOnDone = false, removeOnDead = false } = job;
-  return {
+  const defaults = {
     queue,
     priority,
     maxAttempts,
@@ -130,4 +131,5 @@ function asDefaults(job: NewJob | JobRecord, { groupLimit, groupRate }: RequestD
     ...(groupLimit && { groupLimit }),
     groupRate,
   };
+  return carrying(defaults, {});
 }

@@ -228,18 +228,20 @@ describe('Stored schedules', () => {
     ]);
   });
 
-  it('keep running with an ambiguous timing and warn about it, but strict mode rejects a new one', async () => {
+  it('keep running with an ambiguous timing and list a warning, but a new one is rejected', async () => {
     const aws = { ...HOURLY, cron: '0 12 * * ? *' };
-    const schedules = await start({ schedules: { london: { cron: '0 9 1 7 *', timeZone: 'BST' } } });
-    expect(warn.mock.calls).toEqual([[expect.stringMatching(/report:london.*Europe\/London/)]]);
-    await expect(schedules.put('aws', aws, { strict: true })).rejects.toMatchObject({ field: 'cron' });
-    expect(await schedules.put('aws', aws)).toMatchObject({ warnings: [expect.stringContaining("'0 12 * * *'")] });
-    await schedules.put('aws', { ...aws, payload: 'edited' }, { strict: true });
-    warn.mockClear();
+    await expect(start({ schedules: { london: { cron: '0 9 1 7 *', timeZone: 'BST' } } })).rejects.toMatchObject({
+      field: 'schedules.london.timeZone',
+      message: expect.stringContaining('Europe/London'),
+    });
+    const schedules = await start();
+    await expect(schedules.put('aws', aws)).rejects.toMatchObject({ field: 'cron' });
+    expect(() => schedules.preview(aws)).toThrow('AWS');
+    expect(await schedules.put('aws', aws, { strict: false })).toMatchObject({ warnings: [expect.stringContaining("'0 12 * * *'")] });
+    await schedules.put('aws', { ...aws, payload: 'edited' });
     await pass(HOUR / 2);
     await pass(HOUR);
     expect((await ids()).filter((id) => id.startsWith('schedule:aws:'))).toHaveLength(2);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('AWS')]]);
   });
 
   it.each([
@@ -248,6 +250,9 @@ describe('Stored schedules', () => {
     ['timeZone', { timeZone: 'Berlin' }],
     ['schedule', { everyMs: HOUR }],
     ['everyMs', { cron: undefined, everyMs: 5 }],
+    ['everyMs', { cron: undefined, everyMs: Date.now() }],
+    ['timeoutMs', { timeoutMs: Date.now() }],
+    ['backoff.delay', { backoff: { delay: 5000 } }],
     ['missed', { missed: 'all' }],
     ['type', { type: 'reprot' }],
     ['queue', { queue: 'defualt' }],

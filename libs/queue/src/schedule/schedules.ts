@@ -3,9 +3,9 @@ import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orc
 import {
   checkInteger,
   checkObject,
+  checkOptionNames,
   isUndecryptable,
   missingKeyId,
-  refuseUnknownOptions,
   type StopScheduleQuery,
 } from '@orchd/storage/internal';
 import { readDeclaredSchedules, readProcesses, type DeclaredSchedule } from '../fleet/process.js';
@@ -14,9 +14,10 @@ import { rejectTransactions } from '../mistakes/reject-transactions.js';
 import { Warnings } from '../mistakes/warnings.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
+import { rejectMistakes } from '../job/request-mistakes.js';
 import { asScheduleRun } from '../job/schedule-run.js';
-import { burstWarning, findAmbiguities } from '../recurrence/ambiguity.js';
-import { manualRunId } from '../recurrence/job-schedule.js';
+import { burstWarning } from '../recurrence/ambiguity.js';
+import { jobOptionsOf, manualRunId, type ScheduleJobOptions } from '../recurrence/job-schedule.js';
 import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
 import { declaredSchedules } from './declared-scheduler.js';
 import { PausedSchedules } from './paused-schedules.js';
@@ -41,9 +42,12 @@ export interface VersionOption {
   readonly ifVersion?: number;
 }
 
-/** Set `strict` when the timing comes from a user. */
+/** Controls whether an ambiguous timing is accepted. */
 export interface StrictOption {
-  /** Rejects an expression or time zone that means something else in another scheduler, with `invalid_argument`. Default: false. */
+  /**
+   * Rejects an expression or time zone that means something else in another scheduler, with `invalid_argument`. Set it to false to preview or
+   * copy a schedule that is already stored with such a timing. Default: true.
+   */
   readonly strict?: boolean;
 }
 
@@ -95,13 +99,14 @@ export class Schedules {
    * @param filter.text lists only schedules whose name or type contains this string, ignoring case
    */
   async list(filter: { readonly text?: string } = {}): Promise<Schedule[]> {
-    this.#warnings.warnIfUnknown('schedules.list', filter, ['text']);
+    checkOptionNames('schedules.list', filter, ['text']);
     return this.#describeWithRuns(await this.#select({ text: filter.text }));
   }
 
   /** Resolves with one page of what {@link list} or {@link overdue} would return. Rejects with `invalid_argument`. */
-  async page({ text, overdue, limit = 100, cursor, ...others }: SchedulePageQuery = {}): Promise<SchedulePage> {
-    refuseUnknownOptions('page', others);
+  async page(query: SchedulePageQuery = {}): Promise<SchedulePage> {
+    checkOptionNames('page', query, ['text', 'overdue', 'limit', 'cursor']);
+    const { text, overdue, limit = 100, cursor } = query;
     const found = await this.#select({ text, overdue, cursor, limit: checkInteger('limit', limit, 1, MAX_PAGE) + 1 });
     const page = found.slice(0, limit);
     const schedules = overdue ? this.#describeAll(page) : await this.#describeWithRuns(page);
@@ -127,22 +132,23 @@ export class Schedules {
   async put<P, T extends string = string>(
     name: string,
     definition: Omit<ScheduleRequest, 'type' | 'payload'> & Pick<JobRequestOf<T, P>, 'type' | 'payload'>,
-    { ifVersion, strict = false, ...others }: VersionOption & StrictOption = {},
+    options: VersionOption & StrictOption = {},
   ): Promise<Schedule & { readonly created: boolean }> {
-    refuseUnknownOptions('put', others);
+    checkOptionNames('put', options, ['ifVersion', 'strict']);
     checkObject('schedule', definition);
     const { defaults, ...own } = definition as ScheduleRequest & Pick<JobRequest, 'defaults'>;
     const schedule = defaults ? withDefaults(own, defaults) : own;
     let wanted = checkedRequest(schedule);
-    const prepared = (await this.host.check({ ...jobOf(schedule), defaults })) as JobRequest | undefined;
+    const prepared = (await this.host.check(asScheduleRun({ ...jobOf(schedule), defaults }, name, false))) as JobRequest | undefined;
     // The process that enqueues the jobs may not know the definition's group function.
     if (defaults && own.group === undefined) wanted = checkedRequest(withDefaults({ ...own, group: prepared?.group }, defaults));
     const { before, after } = await this.#change(name, (old, now) => {
       const request = old !== null && repeatsStart(old, wanted, now) ? { ...wanted, startAt: old.request.startAt } : wanted;
       if (old !== null && canonicalJson(old.request) === canonicalJson(request)) return old;
-      assertVersion(name, old, ifVersion);
+      assertVersion(name, old, options.ifVersion);
       const keepsTiming = old !== null && isSameTiming(old.request, request);
-      if (strict && !keepsTiming) assertUnambiguous(schedule);
+      if (options.strict !== false && !keepsTiming) assertUnambiguous(schedule);
+      rejectMistakes(changedOptions(own, old?.request));
       const keepsCount =
         keepsTiming && request.maxRuns !== undefined && canonicalJson(jobOf(old.request)) === canonicalJson(jobOf(request));
       const runs = keepsCount ? old.runs : undefined;
@@ -150,7 +156,6 @@ export class Schedules {
       const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
       return replanned({ paused: false, lastAt: null, ...old, request, runs, nextAt, version: nextVersion(old, now) }, now);
     });
-    for (const { problem } of findAmbiguities(schedule)) this.host.warn?.(`schedule '${name}': ${problem}`);
     const burst = burstWarning(wanted.type, wanted.cron);
     if (burst) this.#warnings.warn(burst, `burst of ${wanted.type}`);
     const ended = after.nextAt === null && endProblem(wanted, this.host.clock.wallMs());
@@ -173,10 +178,10 @@ export class Schedules {
   }
 
   /** Deletes the schedule but not its jobs, and resolves with its last state. Rejects with `conflict`, or like {@link pause}. */
-  async delete(name: string, { ifVersion, ...others }: VersionOption = {}): Promise<Schedule> {
-    refuseUnknownOptions('delete', others);
+  async delete(name: string, options: VersionOption = {}): Promise<Schedule> {
+    checkOptionNames('delete', options, ['ifVersion']);
     const remove = (old: StoredSchedule | null): null => {
-      assertVersion(name, mustExist(name, old), ifVersion);
+      assertVersion(name, mustExist(name, old), options.ifVersion);
       return null;
     };
     const { before } = await this.#change(name, remove, { toStop: true });
@@ -188,7 +193,7 @@ export class Schedules {
    * for an unfinished run, and regular runs are skipped until it has finished. Rejects with `not_found`, or like `enqueue`.
    */
   async run(name: string, options: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
-    this.#warnings.warnIfUnknown('schedules.run', options, ['dedupeKey']);
+    checkOptionNames('schedules.run', options, ['dedupeKey']);
     const schedule = mustExist(name, await this.#find(name));
     const sentAs = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
     const skipsOverlap = schedule.request.overlap === 'skip';
@@ -201,8 +206,8 @@ export class Schedules {
 
   /** Returns the next three runs of a timing in epoch ms, or fewer if it reaches `endAt`. Throws `invalid_argument`. */
   preview(timing: ScheduleTiming, options: StrictOption = {}): number[] {
-    this.#warnings.warnIfUnknown('schedules.preview', options, ['strict']);
-    if (options.strict) assertUnambiguous(timing);
+    checkOptionNames('schedules.preview', options, ['strict']);
+    if (options.strict !== false) assertUnambiguous(timing);
     return firstRuns(readTiming(timing), 3, this.host.clock.wallMs());
   }
 
@@ -363,6 +368,13 @@ function assertVersion(name: string, old: StoredSchedule | null, expected: numbe
 /** Versions follow the clock, so a schedule that is deleted and created again does not reuse one. */
 function nextVersion(old: StoredSchedule | null, now: number): number {
   return Math.max((old?.version ?? 0) + 1, Math.floor(now));
+}
+
+/** Version 1.1.0 stored options that are rejected in a new request, and such a schedule must stay editable. */
+function changedOptions(wanted: ScheduleJobOptions, stored: ScheduleJobOptions = {}): ScheduleJobOptions {
+  const isChanged = ([name, value]: [string, unknown]): boolean =>
+    canonicalJson(value) !== canonicalJson(stored[name as keyof ScheduleJobOptions]);
+  return Object.fromEntries(Object.entries(jobOptionsOf(wanted)).filter(isChanged));
 }
 
 function isSameTiming(a: ScheduleTiming, b: ScheduleTiming): boolean {

@@ -4,7 +4,6 @@ import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { asScheduleRun } from '../job/schedule-run.js';
 import { nextTurn } from '../real-timers.js';
-import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import type { ScheduledQueue } from './declared-scheduler.js';
@@ -48,8 +47,6 @@ export class StoredScheduler extends NotifiedService {
   #watchedSince: number | null = null;
   /** When the last warning about a schedule that does not run was logged, by job type or by the missing key. */
   readonly #warnedAt = new Map<string, number>();
-  /** Ambiguous timings that have been logged. Thousands of schedules may share one. */
-  readonly #loggedAmbiguities = new Set<string>();
   readonly #host: SchedulerHost;
   readonly #random: () => number;
 
@@ -145,7 +142,6 @@ export class StoredScheduler extends NotifiedService {
     const [fresh] = await this.storage.schedules({ name, dueBy: dueAt });
     // The next poll must be soon, to find out when a schedule that another process has run is due again.
     if (fresh === undefined) return this.#wakeAt(this.clock.wallMs() + BUSY_POLL_MS);
-    this.#warnIfAmbiguous(name, request);
     // While this process was suspended, another one may have run the schedule, and its jobs may have been pruned.
     const isOutdated = (): boolean => this.storage.capabilities.shared && this.clock.wallMs() - readAt > ON_TIME_MS;
     this.#wakeAt(await runSchedule({ ...this.#host, isOutdated }, fresh, this.clock.wallMs(), watchedSince));
@@ -161,13 +157,6 @@ export class StoredScheduler extends NotifiedService {
     if (now - (this.#warnedAt.get(topic) ?? -Infinity) <= REMINDER_MS) return;
     this.#warnedAt.set(topic, now);
     this.log.warn(message);
-  }
-
-  #warnIfAmbiguous(name: string, request: ScheduleRequest): void {
-    for (const { problem } of findAmbiguities(request)) {
-      if (!this.#loggedAmbiguities.has(problem)) this.log.warn(`schedule '${name}': ${problem}`);
-      this.#loggedAmbiguities.add(problem);
-    }
   }
 
   #wakeAt(at: number | null): void {

@@ -1,7 +1,7 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { StorageModule } from '@orchd/storage';
+import { checkOptionNames } from '@orchd/storage/internal';
 import { HandlerRegistry } from '../handler/handler.registry.js';
-import { Warnings } from '../mistakes/warnings.js';
 import { Lifecycle } from '../nest/lifecycle.js';
 import type { QueueOptions } from '../queue-options.js';
 import { QueueModule } from '../queue.module.js';
@@ -31,7 +31,7 @@ export class OrchdTestingModule {
   /** Creates the module with an empty storage and a new clock. */
   static forRoot(options: OrchdTestingOptions = {}): DynamicModule {
     const log = new Logger('OrchdTestingModule');
-    new Warnings(log).warnIfUnknown('OrchdTestingModule', options, ['queue', 'workers', 'startAt']);
+    checkOptionNames('OrchdTestingModule', options, ['queue', 'workers', 'startAt']);
     const { queue, workers, startAt } = options;
     const setup = new TestSetup(startAt, queue?.log ?? log);
     const { clock, storage } = setup;

@@ -1,5 +1,5 @@
 import { LIMITS, type JobCounts, type JobPage, type JobRecord } from '@orchd/storage/core';
-import { checkInteger } from '@orchd/storage/internal';
+import { checkInteger, checkOptionNames } from '@orchd/storage/internal';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { JobDefinition } from '../handler/define-job.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
@@ -49,9 +49,10 @@ export class OrchdTesting {
    * @param options.delayed also advances the clock past delays, backoffs, sleeps, timed pauses, held groups and the timeouts of waits
    * for children or signals. It does not wait for the next run of a schedule, because there is always another one.
    */
-  async drain({ delayed = false } = {}): Promise<JobCounts> {
+  async drain(options: { delayed?: boolean } = {}): Promise<JobCounts> {
+    checkOptionNames('drain', options, ['delayed']);
     do await this.#settle();
-    while (await this.#stepToward(Math.min(this.#nextBatchAt(), delayed ? await this.#nextDelayAt() : Infinity)));
+    while (await this.#stepToward(Math.min(this.#nextBatchAt(), options.delayed ? await this.#nextDelayAt() : Infinity)));
     const counts = await this.storage.counts();
     if (counts.ready > 0) throw notTaken('a job');
     return counts;

@@ -1,6 +1,7 @@
 import { hasCode, InvalidArgumentError } from '@orchd/storage/core';
 import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';
+import { isDuration } from '../mistakes/durations.js';
 import { defaultClock } from '../time/default-clock.js';
 import type { DeliveryEvents } from '../worker-pool/delivery-events.js';
 import type { UnservedJobs } from '../worker-pool/supervise/unserved-jobs.js';
@@ -31,8 +32,8 @@ interface ServingPool {
 }
 
 const OPTION_CHECKS: OptionChecks<CloseWhenEmptyOptions> = {
-  timeoutMs: is.duration(),
-  withinMs: is.duration(),
+  timeoutMs: isDuration(),
+  withinMs: isDuration(),
   requeueUnfinished: is.boolean,
 };
 

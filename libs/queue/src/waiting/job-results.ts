@@ -1,6 +1,7 @@
 import type { EnqueueOutcome } from '@orchd/storage/core';
-import { checkDuration, checkOptions, is } from '@orchd/storage/internal';
+import { checkOptionNames, checkOptions, is } from '@orchd/storage/internal';
 import type { JobFactory } from '../enqueue/job-factory.js';
+import { checkGivenDuration, isDuration } from '../mistakes/durations.js';
 import type { Warnings } from '../mistakes/warnings.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
@@ -31,7 +32,7 @@ export class JobResults {
   constructor(private readonly host: ResultsHost) {}
 
   async enqueueAndWait(request: JobRequest, options: WaitOptions): Promise<unknown> {
-    const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: is.duration(), signal: is.anything });
+    const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: isDuration(), signal: is.anything });
     signal?.throwIfAborted();
     const marked: MarkedRequest = {
       enqueue: (mark) => this.host.enqueue({ ...request, [AWAITED]: mark }, { sentAs: request }),
@@ -44,13 +45,15 @@ export class JobResults {
   }
 
   async waitFor(id: string, options: WaitOptions & { type?: string }): Promise<Job | null> {
-    return checkedType(await this.host.waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type);
+    checkOptionNames('waitFor', options, WAIT_OPTIONS);
+    return checkedType(await this.host.waits.forJob(id, timeoutOf(options), options.signal), options.type);
   }
 
-  async result(id: string, { type, ...options }: WaitOptions & { type?: string }): Promise<unknown> {
+  async result(id: string, given: WaitOptions & { type?: string }): Promise<unknown> {
+    checkOptionNames('result', given, WAIT_OPTIONS);
+    const { type, ...options } = given;
     // A notice does not include the job's type.
-    const waiting =
-      type === undefined ? this.host.waits.forResult(id, this.#waitTimeoutMs(options), options.signal) : this.host.waitFor(id, options);
+    const waiting = type === undefined ? this.host.waits.forResult(id, timeoutOf(options), options.signal) : this.host.waitFor(id, options);
     const job = await waiting.catch((error: unknown) => {
       options.signal?.throwIfAborted();
       throw error;
@@ -58,9 +61,8 @@ export class JobResults {
     if (job !== null && !('state' in job)) return job.result;
     return resultOf(id, checkedType(job, type), options.signal, this.host.isDraining());
   }
+}
 
-  #waitTimeoutMs(options: WaitOptions): number {
-    this.host.warnings.warnIfUnknown('waitFor', options, WAIT_OPTIONS);
-    return checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
-  }
+function timeoutOf({ timeoutMs }: WaitOptions): number {
+  return checkGivenDuration('timeoutMs', timeoutMs ?? 30_000);
 }

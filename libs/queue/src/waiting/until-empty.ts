@@ -1,6 +1,7 @@
 import { LIMITS, OrchdError, QUEUE_PATTERN, type Clock, type PendingCount, type StorageAdapter } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
+import { isDuration } from '../mistakes/durations.js';
 import { defaultClock } from '../time/default-clock.js';
 import type { UnservedJobs } from '../worker-pool/supervise/unserved-jobs.js';
 import type { JobPoller } from './job-poller.js';
@@ -19,8 +20,8 @@ export interface UntilEmptyOptions {
 
 const OPTION_CHECKS: OptionChecks<UntilEmptyOptions> = {
   queue: (field, names: unknown) => [names].flat().forEach((name) => is.matching(QUEUE_PATTERN)(field, name as never)),
-  withinMs: is.duration(),
-  timeoutMs: is.duration(),
+  withinMs: isDuration(),
+  timeoutMs: isDuration(),
   signal: is.anything,
 };
 

@@ -2,7 +2,6 @@ import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@
 import type { RateLimitScope } from '../handler/handler-outcome.js';
 import type { StepFailure } from '../handler/job-events.js';
 import { jobLabel } from '../logging/log.js';
-import { timestampWarning } from '../mistakes/timestamp-warning.js';
 
 /** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
 export type DeliveryOutcome = 'done' | JobErrorCode | 'snoozed' | 'cancelled';
@@ -121,12 +120,6 @@ export class DeliveryEvents {
   emitResultLosses(job: JobRecord, losses: readonly string[]): void {
     if (losses.length > 0)
       this.emit({ kind: 'warning', job, topic: 'result', message: `${jobLabel(job)} is done, but ${losses.join('; ')}` });
-  }
-
-  /** Warns once per type and field if a duration that delays the job is probably a timestamp. */
-  warnIfTimestamp(job: JobRecord, field: string, ms: number | undefined): void {
-    const warning = timestampWarning(field, ms);
-    if (warning) this.emit({ kind: 'warning', job, topic: `timestamp in ${field}`, message: `${jobLabel(job)}: ${warning}`, once: true });
   }
 
   /** Reports that a message, note, log line or option was truncated or dropped. The text before a colon is the kind of loss. */

@@ -1,4 +1,3 @@
-import { inspect } from 'node:util';
 import { LIMITS, type StorageCapabilities } from '@orchd/storage/core';
 import { leasesExpire } from '@orchd/storage/internal';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
@@ -14,11 +13,6 @@ export function* poolWarnings(
 ): Iterable<string> {
   const { kind, retention } = capabilities;
   const handlers = Array.from(registry.all());
-  for (const name of ['healthCheck', 'schedules', 'autoStart'] as const) {
-    const value: unknown = options[name];
-    // A value from an environment variable is a string, and 'false' is truthy.
-    if (typeof value === 'string' && value !== 'true') yield `${name}: ${inspect(value)} is a string: pass the boolean true or false`;
-  }
   if (options.threads !== undefined) {
     if (options.threads > workers) yield `threads: ${options.threads} has no effect, because there are only ${workers} workers`;
     else if (handlers.length > 0 && handlers.every(({ runIn }) => runIn !== 'thread')) {

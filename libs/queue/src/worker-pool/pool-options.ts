@@ -8,6 +8,7 @@ import type { StepOptions } from '../handler/step-options.js';
 import { silentLog, type Log } from '../logging/log.js';
 import { layersOf } from '../middleware/chain.js';
 import type { JobMiddleware, JobMiddlewareFunction, MiddlewareList } from '../middleware/middleware.js';
+import { isDuration } from '../mistakes/durations.js';
 import { RETENTION_OPTIONS } from '../queue-rules.js';
 import { ServedQueues, type QueueDeclaration } from './served-queues.js';
 import { DeliveryEvents, type DeliveryReport } from './delivery-events.js';
@@ -120,18 +121,17 @@ export const POOL_OPTIONS: OptionChecks<WorkerPoolOptions> = {
   workers: is.anything,
   prefetch: is.integer(0, LIMITS.claim),
   threads: is.integer(1, LIMITS.claim),
-  timeoutMs: is.duration(),
-  heartbeatTimeoutMs: is.duration(1),
+  timeoutMs: isDuration(),
+  heartbeatTimeoutMs: isDuration(1),
   steps: checkSteps,
-  leaseMs: is.duration(1),
+  leaseMs: isDuration(1),
   stopInOutage: is.boolean,
   stopBetweenSteps: is.boolean,
-  shutdownGraceMs: is.duration(),
+  shutdownGraceMs: isDuration(),
   ...RETENTION_OPTIONS,
-  // Applications pass strings for these three, which only causes a warning.
-  healthCheck: is.anything,
-  schedules: is.anything,
-  autoStart: is.anything,
+  healthCheck: is.boolean,
+  schedules: is.boolean,
+  autoStart: is.boolean,
   owner: is.anything,
   clock: is.anything,
   random: is.anything,
@@ -140,6 +140,9 @@ export const POOL_OPTIONS: OptionChecks<WorkerPoolOptions> = {
   onDelivered: is.anything,
 };
 const DEFAULTS = {
+  healthCheck: true,
+  schedules: true,
+  autoStart: true,
   prefetch: 0,
   timeoutMs: 0,
   leaseMs: DEFAULT_LEASE_MS,
@@ -168,13 +171,13 @@ export function poolSettings(given: WorkerPoolOptions, events = new JobEvents())
     timeoutMs: options.timeoutMs,
     heartbeatTimeoutMs: options.heartbeatTimeoutMs ?? null,
     steps: options.steps,
-    healthCheck: options.healthCheck ?? true,
+    healthCheck: options.healthCheck,
     leaseMs: options.leaseMs,
     stopInOutage: options.stopInOutage ?? true,
     stopBetweenSteps: options.stopBetweenSteps,
     shutdownGraceMs: options.shutdownGraceMs,
     keep: { keepFinishedMs, keepFinished, keepDeadMs, ...(keepDead !== undefined && { keepDead }) },
-    schedules: options.schedules ?? true,
+    schedules: options.schedules,
     owner: options.owner ?? `${hostname()}.${process.pid}.${randomBytes(4).toString('hex')}`,
     clock: options.clock ?? systemClock,
     random: options.random ?? Math.random,

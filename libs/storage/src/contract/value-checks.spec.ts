@@ -6,7 +6,7 @@ interface Options {
   readonly limits?: { readonly jobs?: number };
 }
 
-const CHECKS: OptionChecks<Options> = { size: is.integer(1), waitMs: is.duration(), limits: is.object({ jobs: is.integer(1, 9) }) };
+const CHECKS: OptionChecks<Options> = { size: is.integer(1), waitMs: is.integer(0), limits: is.object({ jobs: is.integer(1, 9) }) };
 const check = (options: object): Options => checkOptions<Options>('a test', options, CHECKS, { size: 5 });
 
 describe('checkOptions', () => {

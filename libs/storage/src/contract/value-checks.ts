@@ -93,6 +93,15 @@ export function refuseUnknownOptions(owner: string, others: object): void {
   if (unknown !== undefined) throw new InvalidArgumentError(unknown[0], `is not an option of ${owner}${counterpartOf(unknown[0])}`);
 }
 
+/** Rejects options that are not `known`, and a value such as a number in place of the options. The options can be omitted. */
+export function checkOptionNames(owner: string, options: object | null | undefined, known: readonly string[]): void {
+  if (options == null) return;
+  if (typeof options !== 'object')
+    throw new InvalidArgumentError('options', `of ${owner} must be { ${known.join(', ')} }, not a ${typeof options}`);
+  for (const name of Object.keys(options))
+    if (!known.includes(name)) refuseUnknownOptions(owner, { [name]: options[name as keyof object] });
+}
+
 /** Throws `invalid_argument` for the field unless the value is valid. */
 export type Check = (field: string, value: never) => unknown;
 
@@ -106,9 +115,6 @@ export const is = {
   boolean: checkFlag,
   integer(min: number, max?: number): Check {
     return (field, value: number) => checkInteger(field, value, min, max);
-  },
-  duration(min = 0): Check {
-    return (field, ms: number) => checkDuration(field, ms, min);
   },
   oneOf(choices: readonly string[]): Check {
     return (field, value: string) => checkChoice(field, value, choices);
@@ -140,7 +146,7 @@ export function checkOptions<T extends object, Defaults extends Partial<T> = Par
   checks: OptionChecks<T>,
   defaults?: Defaults,
 ): T & Defaults {
-  refuseUnknownOptions(owner, Object.fromEntries(Object.entries(options).filter(([name]) => !Object.hasOwn(checks, name))));
+  checkOptionNames(owner, options, Object.keys(checks));
   const checked: Partial<T> = {};
   for (const name of Object.keys(checks) as (keyof T & string)[]) {
     const value = options[name] ?? (defaults as Partial<T> | undefined)?.[name] ?? options[name];

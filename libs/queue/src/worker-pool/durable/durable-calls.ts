@@ -213,9 +213,8 @@ export class DurableCallHandler {
     const backoff = own ?? options.steps?.backoff ?? this.settings.steps?.backoff;
     const asJob = { ...job, attempts: failed - 1, backoff: mergeBackoff(backoff, job.backoff) };
     const errorOf = (): Error => (thrown instanceof Error ? thrown : savedError(error));
-    const check = (ms: number): void => deliveryEvents.warnIfTimestamp(job, "a step's backoff.delayMs", ms);
     try {
-      return retryDelayMs(asJob, backoff ?? options.backoff ?? {}, errorOf, random, check);
+      return retryDelayMs(asJob, backoff ?? options.backoff ?? {}, errorOf, random);
     } catch (failure) {
       deliveryEvents.emitLoss(job, `a step's backoff.delayMs failed, so the default applies: ${failureText(failure, LIMITS.logLine)}`);
       return backoffDelayMs(asJob.backoff, failed, random);
@@ -321,7 +320,6 @@ export class DurableCallHandler {
       return false;
     }
     if (kind === 'attempts') delivery.progress.log(retryLine(job.epoch, name, state as SavedAttempts));
-    else this.settings.deliveryEvents.warnIfTimestamp(job, forChildren ? 'timeoutMs of ctx.children' : 'ctx.sleep', ms);
     this.#suspend(delivery, kind, name, { ...kept, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
     return true;
   }
@@ -345,7 +343,6 @@ export class DurableCallHandler {
 
     if (oldest && (isInTime || oldest.at <= until!)) return { outcome: receivedState(oldest), until };
     if (until !== undefined && (oldest || until <= now)) return { outcome: { signal, until: Math.min(until || now, now), timedOut: true } };
-    this.settings.deliveryEvents.warnIfTimestamp(job, 'timeoutMs of ctx.waitForSignal', timeoutMs);
     const seen = taken.length;
     const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
     this.#suspend(

@@ -99,15 +99,6 @@ describe('a durable handler', () => {
       expect(listed).toContainEqual({ name: names[3], kind: 'step', state: null, value: '\u0000\n', error: null });
     });
 
-    it('warns about options that have no effect', async () => {
-      const id = await run(async ({ step, save }) => {
-        await (step as (...args: unknown[]) => Promise<unknown>)('a', () => 1, { retries: 3 });
-        await save(1, { ttlMs: 5 } as never);
-      });
-      await f.inState(id, 'done');
-      expect(f.logged).toEqual([expect.stringContaining("ctx.step ignored 'retries'"), expect.stringContaining('ctx.save ignored')]);
-    });
-
     it('resumes from the last cursor', async () => {
       const starts: unknown[] = [];
       const id = await run(async (ctx) => {
@@ -121,6 +112,9 @@ describe('a durable handler', () => {
 
     it.each<[string, (ctx: WorkflowContext) => unknown, number]>([
       ["name: 'a' is used twice", (ctx) => ctx.step('a', () => 1).then(() => ctx.sleep('a', 1)), 2],
+      ['retries: is not an option of ctx.step', (ctx) => ctx.step('a', () => 1, { retries: 3 } as never), 2],
+      ['options: must be {', (ctx) => ctx.step('a', () => 1, 3 as never), 2],
+      ['ttlMs: is not an option of ctx.save', (ctx) => ctx.save(1, { ttlMs: 5 } as never), 2],
       ['name: must be a string', (ctx) => ctx.step('', () => 1), 2],
       ["name: 's1000' exceeds", (ctx) => Promise.all(Array.from({ length: 1001 }, (_, i) => ctx.step(`s${i}`, () => i))), 2],
       ['cannot be called inside a step', (ctx) => ctx.step('a', () => turns().then(() => ctx.sleep('b', 1))), 2],

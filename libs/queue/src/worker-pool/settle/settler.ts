@@ -305,7 +305,6 @@ export class Settler {
 
   #snooze(delivery: Delivery, requestedMs: number): void {
     const { job } = delivery;
-    this.#events.warnIfTimestamp(job, 'SnoozeJob', requestedMs);
     const inMs = this.#throttled(delivery, requestedMs);
     if (inMs > requestedMs) {
       const message = `${jobLabel(job)} keeps throwing SnoozeJob(${requestedMs}), so it now runs at most every ${POLICY.snoozeLoop.cycleMs} ms: snooze for longer`;
@@ -319,7 +318,6 @@ export class Settler {
 
   #rateLimit(delivery: Delivery, requestedMs: number, scope: RateLimitScope = 'queue'): void {
     const { job, cancelRequested: cancelled } = delivery;
-    this.#events.warnIfTimestamp(job, 'RateLimited', requestedMs);
     const forMs = Math.max(1, this.#throttled(delivery, requestedMs));
     this.#saveProgress(delivery);
     const groupKey = scope === 'group' && this.storage.capabilities.groupHolds ? job.group?.key : undefined;
@@ -448,9 +446,8 @@ export class Settler {
   /** If the handler's backoff function fails, the job's own backoff applies, and the error message reports both failures. */
   #planRetry({ job, handler }: Required<Delivered>, message: string, thrown: unknown): { retryInMs: number; message: string } {
     const { random } = this.settings;
-    const check = (ms: number): void => this.#events.warnIfTimestamp(job, 'backoff.delayMs', ms);
     try {
-      return { message, retryInMs: retryDelayMs(job, handler.options.backoff ?? {}, () => errorOf(thrown, message), random, check) };
+      return { message, retryInMs: retryDelayMs(job, handler.options.backoff ?? {}, () => errorOf(thrown, message), random) };
     } catch (failure) {
       const both = `backoff.delayMs failed (${failureText(failure, LIMITS.logLine)}) after: ${message}`;
       return { message: both, retryInMs: backoffDelayMs(job.backoff, job.attempts + 1, random) };
