@@ -6,6 +6,7 @@ import axios from 'axios';
 import { request } from 'gaxios';
 import got from 'got';
 import superagent from 'superagent';
+import { request as undici } from 'undici';
 
 export const CLIENTS = {
   axios: (url, headers, json) => axios.post(url, json, { headers }),
@@ -20,8 +21,25 @@ export const CLIENTS = {
   },
 };
 
+/** These resolve with the response, whatever its status. */
+export const LENIENT_CLIENTS = {
+  'lenient axios': (url, headers) => axios.get(url, { headers, validateStatus: null }),
+  'lenient axios with fetch': (url, headers) => axios.get(url, { headers, validateStatus: null, adapter: 'fetch' }),
+  'lenient got': (url, headers) => got(url, { headers, throwHttpErrors: false }),
+  'lenient gaxios': (url, headers) => request({ url, headers, validateStatus: () => true }),
+  'lenient superagent': (url, headers) =>
+    superagent
+      .get(url)
+      .set(headers)
+      .ok(() => true),
+  undici: (url, headers) => undici(url, { headers }),
+  fetch: CLIENTS.fetch,
+  'node:http': CLIENTS['node:http'],
+};
+
 const USES = {
   return: (call) => call(),
+  list: (call) => Promise.all([call()]),
   settle: (call) => Promise.allSettled([call()]),
   step: (call, ctx) => ctx.step('call', call),
   'throw the response': (call) => call().then(Promise.reject.bind(Promise), (error) => Promise.reject(error.response)),
@@ -31,5 +49,8 @@ const USES = {
 /** The key is not part of the payload, so the whole job can be searched for it. */
 export function handle({ payload: { client, use, url, tenant } }, ctx) {
   const key = `s3cret-${tenant}`;
-  return USES[use](() => CLIENTS[client](`${url}?key=${key}`, { authorization: `Bearer ${key}` }, { card: key }), ctx);
+  return USES[use](
+    () => (CLIENTS[client] ?? LENIENT_CLIENTS[client])(`${url}?key=${key}`, { authorization: `Bearer ${key}` }, { card: key }),
+    ctx,
+  );
 }

@@ -5,7 +5,11 @@ import type { AddressInfo } from 'node:net';
 import { createQueue, type Job, type Queue } from 'orchd';
 
 const MODULE = new URL('http-clients.mjs', import.meta.url);
-const { CLIENTS, handle } = (await import(MODULE.href)) as { CLIENTS: object; handle: () => unknown };
+const { CLIENTS, LENIENT_CLIENTS, handle } = (await import(MODULE.href)) as {
+  CLIENTS: object;
+  LENIENT_CLIENTS: object;
+  handle: () => unknown;
+};
 const SECRET = /s3cret/;
 
 const provider = createServer((request, response) => {
@@ -55,6 +59,15 @@ describe.each(['inline', 'in a thread'])('a handler that runs %s', (where) => {
 
   it('stores null for a response of fetch, whose body is a stream', async () => {
     expect((await run('fetch', 'return'))[0]).toMatchObject({ state: 'done', result: null, log: ['result became null: a Response'] });
+  });
+
+  describe.each(['return', 'list', 'step'])('and uses %s', (use) => {
+    it.each(Object.keys(LENIENT_CLIENTS))('fails after a response of 402 from %s', async (client) => {
+      const jobs = await run(client, use, '/declined');
+      const error = { code: 'failed', message: 'an HTTP response with status 402 was returned' };
+      for (const job of jobs) expect(job).toMatchObject({ state: 'dead', error });
+      expect(JSON.stringify([jobs, logged.splice(0)])).not.toMatch(SECRET);
+    });
   });
 
   describe.each(['return', 'settle', 'throw the response', 'throw an object'])('and uses %s', (use) => {

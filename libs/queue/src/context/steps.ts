@@ -2,7 +2,7 @@ import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, runAgain, savedError } from '../handler/context-errors.js';
 import { causesOf, failureText } from '../handler/failure-text.js';
 import { isDeliberate, outcomeOf, type HandlerOutcome } from '../handler/handler-outcome.js';
-import { lastValue } from '../handler/observable.js';
+import { resultOf } from '../handler/returned-value.js';
 import type { StepOptions } from '../handler/step-options.js';
 import type { Job } from '../job/job.js';
 import type { SavedAttempts, SavedFailure } from '../saved/step-format.js';
@@ -196,7 +196,7 @@ export class Steps {
         withTimeout(port, timeoutMs, (signal) => {
           const step = withSignal({ complete, attempt }, signal, frame);
           this.#unfinished.add(call);
-          return lastValue(call.run(step), step);
+          return resultOf(call.run(step), step);
         }),
       );
     } finally {

@@ -1,8 +1,8 @@
-import { isNativeError } from 'node:util/types';
 import type { Job } from '../job/job.js';
 import type { Handler } from './handler.js';
 import type { JobContext } from './job-context.js';
 import { lastValue, type OrObservable } from './observable.js';
+import { isError, resultOf, throwIfFailure } from './returned-value.js';
 import { DiscardJob } from './thrown-outcomes.js';
 
 /** The context of one call of a batch handler. */
@@ -31,8 +31,9 @@ export type BatchResults<R = unknown> = readonly (R | Error)[] | readonly (Promi
 export interface BatchHandler<P = unknown, R = unknown, Returned = BatchResults<R>> {
   /**
    * Runs up to `batch.size` jobs. An `Error` among the results counts as thrown by that job alone, which includes `DiscardJob`, `SnoozeJob`
-   * and `RateLimited`. So does the reason of a rejected entry of `Promise.allSettled`. Throwing fails all jobs. Returning the wrong number of
-   * results makes all jobs dead, because another attempt could repeat work that has succeeded.
+   * and `RateLimited`. So does an HTTP response with a status of 400 or higher, and the reason of a rejected entry of `Promise.allSettled`.
+   * Throwing fails all jobs. Returning the wrong number of results makes all jobs dead, because another attempt could repeat work that has
+   * succeeded.
    */
   handleBatch(jobs: readonly Job<P>[], ctx: BatchContext): Returned | PromiseLike<Returned>;
 }
@@ -43,9 +44,12 @@ export type AnyBatchHandler<P, R> = BatchHandler<P, R, OrObservable<BatchResults
 /** Calls the handler, and resolves with one promise for each job. Rejects unless the handler returns one entry for each job or nothing. */
 export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchContext): Promise<Promise<unknown>[]> {
   // Outcomes are matched by position, so a handler that sorted the jobs in place would give them each other's results.
-  const returned: unknown = resultOrThrow(await lastValue(handler.handleBatch(Object.freeze(jobs), ctx), ctx));
+  const returned: unknown = await lastValue(handler.handleBatch(Object.freeze(jobs), ctx), ctx);
+  throwIfFailure(returned);
   if (returned === undefined) return jobs.map(async () => undefined);
   if (!Array.isArray(returned) || returned.length !== jobs.length) {
+    // Nothing else would handle the rejections of its promises.
+    if (Array.isArray(returned)) await Promise.allSettled(returned);
     const actual = Array.isArray(returned) ? `an array of ${returned.length}` : 'a value that is not an array';
     const problem = `handleBatch must return nothing or one result for each of its ${jobs.length} jobs, but it returned ${actual}`;
     throw DiscardJob.fault(`${problem}. The job's work may have been done, so it is not retried automatically`);
@@ -53,10 +57,10 @@ export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchCon
   const entries = Array.from<unknown>(returned);
   const areSettled = entries.every((entry) => isSettled(entry) || isError(entry));
   return entries.map(async (entry) => {
-    if (!isSettled(entry)) return resultOrThrow(await lastValue(entry, ctx));
+    if (!isSettled(entry)) return resultOf(entry, ctx);
     // Among other results, an entry such as `{ status: 'rejected', reason: 'spam' }` is a result too.
     if (entry.status === 'rejected' && (areSettled || isError(entry.reason))) throw entry.reason;
-    return entry.status === 'fulfilled' && areSettled ? resultOrThrow(await lastValue(entry.value, ctx)) : entry;
+    return entry.status === 'fulfilled' && areSettled ? resultOf(entry.value, ctx) : entry;
   });
 }
 
@@ -64,16 +68,6 @@ export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchCon
 function isSettled(entry: unknown): entry is PromiseSettledResult<unknown> {
   if (typeof entry !== 'object' || entry === null || !('status' in entry) || Object.keys(entry).length !== 2) return false;
   return entry.status === 'fulfilled' ? 'value' in entry : entry.status === 'rejected' && 'reason' in entry;
-}
-
-/** `instanceof` alone misses the errors of another realm. */
-function isError(value: unknown): value is Error {
-  return isNativeError(value) || value instanceof Error;
-}
-
-function resultOrThrow(outcome: unknown): unknown {
-  if (isError(outcome)) throw outcome;
-  return outcome;
 }
 
 /** Runs each job as a batch of one, for code that calls a registered handler without a worker pool. */

@@ -10,8 +10,10 @@ import type { StepOptions } from './step-options.js';
 /** Runs the jobs of one type. */
 export interface Handler<P = unknown, R = unknown> {
   /**
-   * Runs one job. The returned JSON value, if any, becomes the job's result. Throwing fails the attempt. Declare `ctx` as a `WorkflowContext`
-   * to use all of its methods. If `R` is an Observable, its last value becomes the result.
+   * Runs one job. The returned JSON value, if any, becomes the job's result. Declare `ctx` as a `WorkflowContext` to use all of its methods.
+   *
+   * Throwing fails the attempt, and so does returning an `Error` or an HTTP response with a status of 400 or higher. A list of promises is
+   * awaited, and the last value of an Observable becomes the result. A generator makes the job dead.
    */
   handle(job: Job<P>, ctx: JobContext): R | PromiseLike<R>;
 }

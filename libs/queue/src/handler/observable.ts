@@ -20,17 +20,23 @@ export type Eventual<T> =
   | Promise<T | ObservableLike<T>>
   | PromiseLike<T | ObservableLike<T>>;
 
-/**
- * Subscribes if user code has returned an Observable or a promise of one, and resolves with its last value. Other values pass through.
- *
- * @param scope its signal unsubscribes. It is read only for an Observable, because a context creates its signal on first use.
- */
-export function lastValue(returned: unknown, scope?: { readonly signal?: AbortSignal }): unknown {
+/** Its signal unsubscribes. It is read only for an Observable, because a context creates its signal on first use. */
+export interface SignalScope {
+  readonly signal?: AbortSignal;
+}
+
+/** This is how RxJS recognizes an Observable. `subscribe` alone would also match a Redis client. */
+export function isObservable(value: object): value is ObservableLike<unknown> {
+  const source = value as { subscribe?: unknown; lift?: unknown };
+  return typeof source.subscribe === 'function' && typeof source.lift === 'function';
+}
+
+/** Subscribes if user code has returned an Observable or a promise of one, and resolves with its last value. Other values pass through. */
+export function lastValue(returned: unknown, scope?: SignalScope): unknown {
   if (typeof returned !== 'object' || returned === null) return returned;
-  const source = returned as ObservableLike<unknown> & { then?: unknown; lift?: unknown };
-  if (typeof source.then === 'function') return Promise.resolve(returned).then((value) => lastValue(value, scope));
-  // This is how RxJS recognizes an Observable. `subscribe` alone would also match a Redis client.
-  if (typeof source.subscribe !== 'function' || typeof source.lift !== 'function') return returned;
+  if (typeof (returned as { then?: unknown }).then === 'function')
+    return Promise.resolve(returned).then((value) => lastValue(value, scope));
+  if (!isObservable(returned)) return returned;
   const signal = scope?.signal;
   let subscription: { unsubscribe(): void } | undefined;
   let abort: () => void;
@@ -41,7 +47,7 @@ export function lastValue(returned: unknown, scope?: { readonly signal?: AbortSi
     // All jobs of a batch and all parallel steps share one signal.
     if (signal) setMaxListeners(0, signal);
     signal?.addEventListener('abort', abort);
-    subscription = source.subscribe({ next: (value) => (last = value), error: reject, complete: () => resolve(last) });
+    subscription = returned.subscribe({ next: (value) => (last = value), error: reject, complete: () => resolve(last) });
   }).finally(() => {
     signal?.removeEventListener('abort', abort);
     subscription?.unsubscribe();

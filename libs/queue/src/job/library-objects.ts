@@ -34,6 +34,16 @@ export function isResponse(value: unknown): value is Members {
   return hasRequestAndStatus(value) && (!isRecord(value) || hasRequestAndStatus((value as { toJSON(): unknown }).toJSON()));
 }
 
+/** Returns the status if the value is an HTTP client's response of 400 or higher. An application's own object with a `status` is data. */
+export function failedStatus(value: object): number | undefined {
+  const status = peek(value, 'statusCode') ?? peek(value, 'status');
+  if (typeof status !== 'number' || status < 400) return undefined;
+  // The tag matches every implementation of fetch, and does not make Node load its own. `undici.request` returns a plain object.
+  const isFetch = peek(value, Symbol.toStringTag) === 'Response';
+  const isUndici = isObject(peek(value, 'trailers')) && isConnection(peek(value, 'body'));
+  return isFetch || isUndici || isResponse(value) ? status : undefined;
+}
+
 function hasRequestAndStatus(value: unknown): boolean {
   // An inherited getter is not read, because it may load a relation from the database.
   if (!isObject(value) || !REQUEST_NAMES.some((name) => Object.hasOwn(value, name) && isRequest(peek(value, name)))) return false;
@@ -71,14 +81,14 @@ function isObject(value: unknown): value is Members {
   return typeof value === 'object' && value !== null;
 }
 
-function hasMethod(value: unknown, name: string): boolean {
+export function hasMethod(value: unknown, name: string): boolean {
   return typeof peek(value, name) === 'function';
 }
 
 /** A getter or a strict proxy can throw for a name that JSON would never read. */
-function peek(value: unknown, name: string): unknown {
+function peek(value: unknown, name: PropertyKey): unknown {
   try {
-    return isObject(value) ? value[name] : undefined;
+    return isObject(value) ? value[name as string] : undefined;
   } catch {
     return undefined;
   }

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { lastValue } from '../handler/observable.js';
+import { resultOf } from '../handler/returned-value.js';
 import type { JobRequest } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import type { EnqueueContext } from './middleware.js';
@@ -53,7 +54,7 @@ export function runChain<S, C extends object, R>(
       return outcome;
     };
     try {
-      const value = await lastValue(layer(current, ctx, next), ctx);
+      const value = await resultOf(layer(current, ctx, next), ctx);
       hasReturned = true;
       return (value === undefined ? await inner : value) as R;
     } finally {

@@ -21,30 +21,16 @@ beforeEach(async () => {
 });
 afterEach(() => f.close());
 
-const HANDLER = `export function handle({ payload }, ctx) {
-  for (const percent of [NaN, '50%', undefined]) ctx.progress(percent);
-  if (payload === 'error') return new Error('secret');
-  if (payload === 'plain') return { status: 500 };
-  if (payload === 'getter') return { get [Symbol.toStringTag]() { throw new Error('unreadable'); } };
-  return new Response('secret', { status: payload });
-}`;
-
-it.each(['inline', 'thread', 'process'] as const)('warns once about a returned error or failed response (%s)', async (runIn) => {
-  if (runIn !== 'inline') f.handler('job', HANDLER, { runIn });
-  else f.registry.register('job', { ...((await import(f.module(HANDLER).href)) as Handler) });
-  for (const payload of ['plain', 'getter', 399, 400, 503, 'error', 'error']) {
-    const job = await f.done(await f.enqueue('job', { payload }));
-    expect(job.log.join()).not.toContain('success');
-  }
-  expect(about('counts as success')).toEqual([expect.stringContaining('status 400'), expect.stringContaining('returned an error')]);
-  expect(warnings.join()).not.toMatch(/secret|progress/);
-});
-
-it('does not advise a batch handler to throw', async () => {
-  f.registry.register('job', { handleBatch: () => [new Response(null, { status: 503 })] }, { batch: { size: 1, waitMs: 0 } });
-  await f.done(await f.enqueue('job'));
-  expect(about('status 503')).toEqual([expect.stringContaining('return an Error')]);
-});
+it.each(['inline', 'thread', 'process'] as const)(
+  'does not warn about a percentage that is missing or a numeric string (%s)',
+  async (runIn) => {
+    const source = `export const handle = (_job, ctx) => [NaN, '50%', undefined].forEach((percent) => ctx.progress(percent));`;
+    if (runIn !== 'inline') f.handler('job', source, { runIn });
+    else f.registry.register('job', { ...((await import(f.module(source).href)) as Handler) });
+    await f.done(await f.enqueue('job'));
+    expect(about('progress')).toEqual([]);
+  },
+);
 
 it('warns once per type if a request returns a cancelled or dead job', async () => {
   f.registry.register('pay', () => Promise.reject(new DiscardJob('declined')));

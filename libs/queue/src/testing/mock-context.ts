@@ -1,6 +1,6 @@
 import { checkOptions, is } from '@orchd/storage/internal';
 import type { CancelContext, DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
-import { lastValue } from '../handler/observable.js';
+import { resultOf } from '../handler/returned-value.js';
 
 /** A context that a test can pass to a handler, to its `onCancel` or to middleware. */
 export type MockContext = DefinedWorkflowContext & Pick<CancelContext, 'stepValue'>;
@@ -48,7 +48,7 @@ export function createMockContext(overrides: MockContextOverrides = {}): MockCon
           completion = given;
           return Promise.resolve();
         };
-        const returned = await lastValue(run({ signal: ctx.signal, attempt: ctx.attempt, complete }), ctx);
+        const returned = await resultOf(run({ signal: ctx.signal, attempt: ctx.attempt, complete }), ctx);
         steps.set(name, throughJson(completion ? completion.result : returned));
       }
       return throughJson(steps.get(name));

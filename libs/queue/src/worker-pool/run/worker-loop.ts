@@ -1,6 +1,5 @@
 import { LIMITS, type ExtendOutcome, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
 import { BEFORE_NEXT_POLL, inCleanContext, isEncrypted, leasesExpire, undecryptable } from '@orchd/storage/internal';
-import { warnIfFailure } from '../../context/returned-failure.js';
 import type { DeliveryEndReason } from '../../handler/job-context.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { hasEncryptedMessage, withPlaceholders } from '../../job/unreadable.js';
@@ -191,7 +190,6 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       outcome = { kind: 'returned', value: await this.#start(delivery) };
       delivery.hasReturned = true;
       if (delivery.exit) await delivery.exit.returned();
-      if (delivery.isActive && !delivery.isCompleted) warnIfFailure(delivery, outcome.value, delivery.handler.batchHandler !== undefined);
     } catch (thrown) {
       delivery.abandonIfInDoubt();
       outcome = { kind: 'threw', error: inspectable(delivery.exit ? await delivery.exit.threw(thrown) : thrown) };

@@ -9,7 +9,6 @@ import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
 import { warnOnce } from '../../../context/context-port.js';
 import { DeliveryContext } from '../../../context/handler-context.js';
-import { warnIfFailure } from '../../../context/returned-failure.js';
 import { setInterval } from './primordials.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';
@@ -124,7 +123,6 @@ export class HandlerHost {
       );
       port.hasReturned = true;
       if (port.exit) await port.exit.returned();
-      warnIfFailure(port, value);
       // The result is serialized here, so that it does not block the main thread.
       const { text, losses } = resultText(value, limits.text);
       reply = { kind: 'returned', result: text, losses };
