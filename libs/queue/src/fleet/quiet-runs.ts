@@ -6,12 +6,10 @@ import { REPORTED, type QuietRun } from './process.js';
 const QUIET_MS = 60_000;
 
 /** Lists the runs whose handlers have not reported anything for a while, longest first, and updates their `longestQuietMs`. */
-export function quietRuns(deliveries: readonly Delivery[], { clock, heartbeatTimeoutMs }: PoolSettings): QuietRun[] {
+export function quietRuns(deliveries: readonly Delivery[], { clock }: PoolSettings): QuietRun[] {
   const nowMs = clock.monoMs();
   const runs = deliveries.flatMap((delivery): QuietRun[] => {
-    // Without a heartbeat timeout, the event loop of a sandbox sends heartbeats even while its handler hangs.
-    const sendsOwnHeartbeats = (delivery.handler.options.heartbeatTimeoutMs ?? heartbeatTimeoutMs) !== null;
-    const quietMs = Math.round(nowMs - (sendsOwnHeartbeats ? delivery.heartbeatAtMs : delivery.reportedAtMs));
+    const quietMs = Math.round(nowMs - delivery.heartbeatAtMs);
     const { id, queue, type } = delivery.job;
     if (delivery.isUncalled || quietMs < QUIET_MS) return [];
     delivery.longestQuietMs = Math.max(delivery.longestQuietMs, quietMs);

@@ -9,7 +9,7 @@ import { DiscardJob } from './thrown-outcomes.js';
 export interface BatchContext extends Pick<JobContext, 'shutdown'> {
   /** Fires when every job of the batch has been cancelled, has timed out or has been taken from its worker. */
   readonly signal: AbortSignal;
-  /** Shows that the handler is alive, for all jobs of the batch. It is required only with a `heartbeatTimeoutMs`. */
+  /** Shows that the handler is alive, for all jobs of the batch. Call it within the `heartbeatTimeoutMs`, or else within six hours. */
   heartbeat(this: void): void;
 }
 

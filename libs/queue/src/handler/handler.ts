@@ -53,7 +53,10 @@ export interface HandlerOptions {
   readonly cpuBound?: boolean;
   /** The handler must call `ctx.heartbeat()` more often than this, or its job is requeued. Defaults to the pool's option. */
   readonly heartbeatTimeoutMs?: number;
-  /** The time limit of one attempt, for jobs that set none. 0 means no limit. Defaults to the pool's option. */
+  /**
+   * The time limit of one attempt, for jobs that set none. 0 means no limit. Defaults to the pool's option. If neither this nor a
+   * `heartbeatTimeoutMs` is set anywhere, a job is dead after six hours without a heartbeat, progress, log line or step.
+   */
   readonly timeoutMs?: number;
   /**
    * The delay between attempts. `baseMs` and `capMs` apply to jobs that set none, if the enqueueing process knows this handler. `delayMs` and

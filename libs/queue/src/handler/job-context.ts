@@ -24,8 +24,8 @@ export interface JobContext {
   /** The number of this attempt, starting at 1. Deliveries that were requeued or released do not count. */
   readonly attempt: number;
   /**
-   * Shows that the handler is alive. This is cheap, and required only with a `heartbeatTimeoutMs`. In a thread it also updates `signal` and
-   * `shutdown`, which a loop that never awaits would otherwise not see.
+   * Shows that the handler is alive. This is cheap. A `heartbeatTimeoutMs` requires it, and so does a job that has no time limit and is
+   * otherwise silent for six hours. In a thread it also updates `signal` and `shutdown`, which a loop that never awaits would otherwise not see.
    */
   heartbeat(this: void): void;
   /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second, with up to 500 characters of the note. */

@@ -38,6 +38,15 @@ export type ContextCallTable = {
 const NO_WORKFLOW = {};
 const MISSING_KEY = '(an encryption key)';
 
+export interface DeliveryLimits {
+  /** The longest run time, or 0 for no limit. */
+  readonly timeMs: number;
+  /** The longest time without a heartbeat. */
+  readonly silenceMs: number;
+  /** Whether `silenceMs` applies only because no limit is configured. A job that exceeds it may merely be slow, so it is not requeued. */
+  readonly isDefault?: boolean;
+}
+
 /** What a delivery needs from the worker loop. */
 export interface DeliveryHost {
   readonly calls: ContextCallTable;
@@ -102,8 +111,7 @@ export class Delivery implements ContextPort {
   constructor(
     readonly job: JobRecord,
     readonly handler: RegisteredHandler,
-    /** The longest allowed silence, and the longest allowed run time (0 for no limit). */
-    readonly limits: { readonly silenceMs: number; readonly timeMs: number },
+    readonly limits: DeliveryLimits,
     readonly lease: DeliveryLease,
     private readonly clock: Clock,
     private readonly host: DeliveryHost,
@@ -243,13 +251,11 @@ export class Delivery implements ContextPort {
     return this.silentMs === null ? this.#heartbeatAtMs : this.clock.monoMs() - this.silentMs();
   }
 
-  /** When the handler last reported progress, logged a line or made a call. The heartbeats of a sandbox do not count. */
-  get reportedAtMs(): number {
-    return this.#heartbeatAtMs;
-  }
-
   isSilent(nowMs: number): boolean {
-    return !this.isGated && nowMs - Math.max(this.heartbeatAtMs, this.graceFromMs) > this.limits.silenceMs;
+    const { silenceMs, isDefault } = this.limits;
+    if (this.isGated || nowMs - Math.max(this.heartbeatAtMs, this.graceFromMs) <= silenceMs) return false;
+    // A step's own timeout declares how long it may be silent, so the default limit starts when that has passed.
+    return !isDefault || this.steps === null || this.steps.overdueMs > silenceMs;
   }
 
   /** The progress and log lines that have not been sent to the storage yet. */
@@ -336,17 +342,12 @@ export class HandlerUnavailable extends Error {
 
 type Limits = Pick<PoolSettings, 'heartbeatTimeoutMs' | 'timeoutMs' | 'leaseMs'>;
 
-/**
- * The longest time that a handler may go without a heartbeat. If none is configured, an inline handler has no limit, and the event loop of
- * a sandbox sends the heartbeats.
- */
-export function silenceLimitMs({ runIn, options }: RegisteredHandler, pool: Limits): number {
-  return options.heartbeatTimeoutMs ?? pool.heartbeatTimeoutMs ?? (runIn === 'inline' ? Infinity : POLICY.monitor.blockedLoopMs);
-}
-
-/** The longest run time of one delivery, or 0 for no limit. */
-export function timeLimitMs(job: JobRecord, { options }: RegisteredHandler, pool: Limits): number {
-  return job.timeoutMs || (options.timeoutMs ?? pool.timeoutMs);
+/** A handler with `timeoutMs: 0` has asked for no limit. For a job and for the pool, 0 is only the default. */
+export function limitsOf(job: JobRecord, { options }: RegisteredHandler, pool: Limits): DeliveryLimits {
+  const timeMs = job.timeoutMs || (options.timeoutMs ?? pool.timeoutMs);
+  const configuredMs = options.heartbeatTimeoutMs ?? pool.heartbeatTimeoutMs;
+  const isDefault = configuredMs === null && timeMs === 0 && options.timeoutMs === undefined;
+  return { timeMs, silenceMs: isDefault ? POLICY.monitor.silenceMs : (configuredMs ?? Infinity), isDefault };
 }
 
 /** Only the timeout of `steps` is passed on, because a backoff function cannot enter a thread. */
@@ -361,16 +362,16 @@ export function workflowOptions(
 }
 
 /** Describes which limit was exceeded and where it was set, for the log output and the job's error. */
-export function explainAbandonment({ job, handler }: Delivery, reason: 'hung' | 'timeout' | 'lease_lost', pool: Limits): string {
-  const { type, runIn, options } = handler;
+export function explainAbandonment({ job, handler, limits }: Delivery, reason: 'hung' | 'timeout' | 'lease_lost', pool: Limits): string {
+  const { type, options } = handler;
   const setBy = (own: unknown): string => (own === undefined ? 'the worker pool' : `the handler '${type}'`);
   switch (reason) {
     case 'hung':
-      return options.heartbeatTimeoutMs === undefined && pool.heartbeatTimeoutMs === null
-        ? `the event loop of its ${runIn} was blocked for ${POLICY.monitor.blockedLoopMs / 60_000} minutes`
-        : `no heartbeat for ${silenceLimitMs(handler, pool)} ms (heartbeatTimeoutMs of ${setBy(options.heartbeatTimeoutMs)})`;
+      return limits.isDefault
+        ? `no heartbeat, progress, log line or step for ${limits.silenceMs / 3_600_000} hours. If '${type}' jobs need longer, set timeoutMs`
+        : `no heartbeat for ${limits.silenceMs} ms (heartbeatTimeoutMs of ${setBy(options.heartbeatTimeoutMs)})`;
     case 'timeout':
-      return `took longer than ${timeLimitMs(job, handler, pool)} ms (timeoutMs of ${job.timeoutMs ? 'the job' : setBy(options.timeoutMs)})`;
+      return `took longer than ${limits.timeMs} ms (timeoutMs of ${job.timeoutMs ? 'the job' : setBy(options.timeoutMs)})`;
     case 'lease_lost':
       return `its lease of ${pool.leaseMs} ms (leaseMs of the worker pool) could not be renewed in time`;
   }

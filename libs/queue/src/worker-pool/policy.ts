@@ -88,8 +88,8 @@ export const POLICY = {
     maxIntervalMs: 60_000,
     /** A job without a timeout that runs this long causes a warning, once per type. */
     longRunMs: 10 * 60_000,
-    /** Without a `heartbeatTimeoutMs`, a sandbox counts as hung when its event loop has been blocked for this long. */
-    blockedLoopMs: 30 * 60_000,
+    /** A job without a `timeoutMs` or a `heartbeatTimeoutMs` is dead after this long without a heartbeat. */
+    silenceMs: 6 * 3_600_000,
   },
   sandbox: {
     /** How long the handler of an abandoned job has to react to its signal before the sandbox is killed. */
@@ -110,8 +110,6 @@ export const POLICY = {
     slowLoadMs: 5000,
     /** The delay before a module that failed to load is tried again. It doubles with each failure. */
     loadBackoff: { baseMs: 250, capMs: 30_000 },
-    /** How often the event loop sends a heartbeat on behalf of a handler without a `heartbeatTimeoutMs`. */
-    loopHeartbeatMs: 30_000,
   },
   /** How long a shutdown waits for the storage after the last handler has finished or been abandoned. */
   finalSettleMs: 1000,

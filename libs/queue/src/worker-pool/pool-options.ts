@@ -32,11 +32,11 @@ export interface WorkerPoolOptions {
   readonly prefetch?: number | undefined;
   /** How many handler threads work at a time, across all queues. Defaults to the number of workers. */
   readonly threads?: number;
-  /** The time limit of one attempt, unless the job or its handler sets one. Defaults to 0, which means no limit. */
+  /** The time limit of one attempt, unless the job or its handler sets one. Defaults to 0, which limits only how long a job is silent. */
   readonly timeoutMs?: number;
   /**
-   * Handlers must call `ctx.heartbeat()` more often than this, unless they set their own value. By default no heartbeats are required, and
-   * only a thread or process whose event loop is blocked for 30 minutes counts as hung.
+   * Handlers must call `ctx.heartbeat()` more often than this, unless they set their own value. A job that misses a heartbeat is
+   * requeued. Without this option and without a `timeoutMs`, a job is dead after six hours without a heartbeat, progress, log line or step.
    */
   readonly heartbeatTimeoutMs?: number;
   /** Gives the steps of all handlers their own attempts. The `steps` of a handler and the options of a call take precedence. */

@@ -76,6 +76,12 @@ export class StepTimes {
     return this.awaitsCursor || this.saving.size > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
   }
 
+  /** The time since the last `timeoutMs` of the running steps has passed. It is negative before that, and Infinity if none has a timeout. */
+  get overdueMs(): number {
+    const deadlines = [...this.#unsaved.values()].map(({ holdsUntil = Infinity }) => holdsUntil).filter(Number.isFinite);
+    return this.now() - Math.max(...deadlines);
+  }
+
   running(): StepRun[] {
     return [...this.#unsaved.values()].filter(({ failedAt }) => failedAt === undefined);
   }

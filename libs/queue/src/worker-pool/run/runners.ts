@@ -35,12 +35,11 @@ export class Runners {
     private readonly loop: () => HeldLoop & GatedLoop,
   ) {
     this.#gate = new StartGate(storage, settings, loop);
-    const { clock, log, heartbeatTimeoutMs } = settings;
+    const { clock, log } = settings;
     const middleware = (delivery: Delivery): readonly JobMiddlewareFunction[] => this.#middlewareOf(delivery);
     const shared = {
       clock,
       log,
-      heartbeatTimeoutMs,
       failures,
       cores: { free: availableParallelism() },
       changed: () => {

@@ -11,7 +11,7 @@ import { PrefetchBuffer } from '../claim/prefetch-buffer.js';
 import { Turns, type Peers } from '../claim/turns.js';
 import type { DeliveryEvents } from '../delivery-events.js';
 import { DeliveryLease } from '../delivery-lease.js';
-import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from '../delivery.js';
+import { Delivery, HandlerCrashed, limitsOf, TERMINATED, workflowOptions } from '../delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from '../delivery.js';
 import type { ChildStore } from '../durable/child-store.js';
 import { DurableCallHandler } from '../durable/durable-calls.js';
@@ -419,7 +419,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     }
     const warning = job.group === undefined && this.registry.ungroupedWarning(job.type, handler.options);
     if (warning) jobLog(settings.log, job).warn(warning);
-    const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
+    const limits = limitsOf(job, handler, settings);
     const delivery = new Delivery(job, handler, limits, new DeliveryLease(settings.clock, settings.leaseMs, claim), settings.clock, this);
     delivery.claimedAtMs = claim.claimedAtMs;
     delivery.workflow = workflowOptions(handler, settings);

@@ -39,7 +39,6 @@ it('a context call from a sandbox gets the result or the error of the pool', asy
   const runner: SandboxRunner = new SandboxRunner({
     limit: () => 1,
     cores: { free: 1 },
-    heartbeatTimeoutMs: null,
     clock: { ...systemClock, setTimer: () => () => undefined },
     log: silentLog,
     failures: new LoadFailures(systemClock, () => undefined),

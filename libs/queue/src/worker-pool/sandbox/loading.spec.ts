@@ -48,7 +48,6 @@ describe('Threads and processes that load their module', () => {
     runner = new SandboxRunner({
       limit: () => 1000,
       cores: { free: CORES },
-      heartbeatTimeoutMs: null,
       clock,
       log,
       failures: new LoadFailures(clock, () => undefined),

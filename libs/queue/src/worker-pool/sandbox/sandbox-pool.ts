@@ -8,7 +8,7 @@ import type { SandboxSettings } from './child-side/protocol.js';
 import type { LoadFailures } from './load-failures.js';
 import type { Sandbox, SandboxListener } from './sandbox.js';
 
-const { closeGraceMs, exitWaitMs, maxStuckPerSlot, loadTimeoutMs, maxLoading, slowLoadMs, loopHeartbeatMs } = POLICY.sandbox;
+const { closeGraceMs, exitWaitMs, maxStuckPerSlot, loadTimeoutMs, maxLoading, slowLoadMs } = POLICY.sandbox;
 
 export interface SandboxPoolSettings {
   /** How many sandboxes may load or work at a time. The same number may be idle. */
@@ -16,7 +16,6 @@ export interface SandboxPoolSettings {
   /** The cores available to `cpuBound` handlers. Threads and processes share this object. */
   readonly cores: { free: number };
   /** Applies to handlers that set none. If it is null, their event loops send the heartbeats. */
-  readonly heartbeatTimeoutMs: number | null;
   readonly clock: Clock;
   readonly log: Log;
   readonly failures: LoadFailures;
@@ -125,12 +124,10 @@ export class SandboxPool implements SandboxListener {
 
   #start(handler: RegisteredHandler): void {
     const { create, clock } = this.settings;
-    const heartbeatTimeoutMs = handler.options.heartbeatTimeoutMs ?? this.settings.heartbeatTimeoutMs;
     const { text, errorMessage, logLines, logLine } = LIMITS;
     const settings: SandboxSettings = {
       module: (handler.target as URL).href,
       limits: { text, errorMessage, logLines, logLine },
-      loopBeatMs: heartbeatTimeoutMs === null ? loopHeartbeatMs : null,
     };
     let sandbox: Sandbox;
     try {

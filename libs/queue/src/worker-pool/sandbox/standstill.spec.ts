@@ -1,23 +1,23 @@
 import { jest } from '@jest/globals';
-import { LIMITS } from '@orchd/storage';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { RunIn } from '../../handler/handler.js';
 import { PoolFixture, until } from '../pool.fixture.js';
-import { Child } from './child.js';
-import type { SandboxListener } from './sandbox.js';
-import { Thread } from './thread.js';
 
 const MINUTE_MS = 60_000;
 
-describe('Without a heartbeat timeout', () => {
+describe('Without a time limit', () => {
   let folder: string;
-  beforeEach(() => {
+  let fixture: PoolFixture;
+  beforeEach(async () => {
+    fixture = await PoolFixture.create();
     folder = mkdtempSync(join(tmpdir(), 'orchd-standstill-'));
   });
-  afterEach(() => {
+  afterEach(async () => {
     jest.restoreAllMocks();
+    await fixture.close();
     rmSync(folder, { recursive: true });
   });
 
@@ -26,41 +26,28 @@ describe('Without a heartbeat timeout', () => {
     return pathToFileURL(join(folder, 'handler.mjs'));
   }
 
-  it.each([
-    ['thread', Thread],
-    ['process', Child],
-  ] as const)('the event loop of a %s sends heartbeats automatically', async (runIn, Place) => {
-    const target = module(`export const handle = () => 1`);
-    const heard: string[] = [];
-    const listener: SandboxListener = {
-      loaded: () => heard.push('loaded'),
-      broken: () => heard.push('broken'),
-      gone: () => heard.push('gone'),
-    };
-    const settings = { module: target.href, limits: LIMITS, loopBeatMs: 1 };
-    const place = new Place({ type: 'job', target, runIn, options: {} }, settings, listener);
-    await until(() => heard.includes('loaded') && place.beats > 5, 'some beats');
-    place.kill();
-    await until(() => heard.includes('gone'), 'its end');
-  });
-
-  it('a thread whose event loop is blocked is terminated after half an hour, and not before', async () => {
-    const fixture = await PoolFixture.create();
-    const begun = join(folder, 'begun');
-    const source = `import { writeFileSync } from 'node:fs'; export const handle = () => { writeFileSync(${JSON.stringify(begun)}, ''); for (;;); }`;
-    fixture.registry.register('job', module(source));
+  /** Runs a job until its handler has started. Sandboxes are measured in real time, so that follows the manual clock. */
+  async function start(runIn: RunIn, body: string): Promise<string> {
+    const started = join(folder, 'started');
+    const source = `import { writeFileSync } from 'node:fs'; export function handle(job, ctx) { writeFileSync(job.payload, ''); ${body} }`;
+    fixture.registry.register('job', module(source), { runIn });
     fixture.pool.start();
-    const id = await fixture.enqueue('job', { maxRequeues: 0 });
+    const id = await fixture.enqueue('job', { payload: started });
     const realNow = performance.now.bind(performance);
+    await until(() => existsSync(started), 'the handler to run');
     jest.spyOn(performance, 'now').mockImplementation(() => realNow() + fixture.clock.monoMs());
-    await until(() => existsSync(begun), 'the handler to run');
-    for (let minutes = 0; minutes < 29; minutes++) fixture.clock.advance(MINUTE_MS);
-    expect(await fixture.record(id)).toMatchObject({ state: 'active' });
-    for (let minutes = 0; minutes < 3; minutes++) fixture.clock.advance(MINUTE_MS);
-    const { error } = await fixture.inState(id, 'dead');
-    expect(error).toMatchObject({ code: 'hung', message: 'the event loop of its thread was blocked for 30 minutes' });
-    fixture.clock.advance(100);
-    await until(() => fixture.pool.snapshot().workers.zombies === 0, 'its end');
-    await fixture.close();
+    return id;
+  }
+
+  it.each([
+    ['thread', 'blocks', 'for (;;);'],
+    ['process', 'awaits', 'return new Promise(() => {});'],
+  ] as const)('a %s that %s for ever is terminated after six hours, and not before', async (runIn, _, body) => {
+    const id = await start(runIn, body);
+    fixture.clock.advance(350 * MINUTE_MS);
+    expect(await fixture.record(id)).toMatchObject({ state: 'active', starts: 1 });
+    fixture.clock.advance(20 * MINUTE_MS);
+    expect(await fixture.inState(id, 'dead')).toMatchObject({ starts: 1, error: { code: 'hung' } });
+    await until(() => fixture.pool.snapshot().workers.zombies === 0, 'its termination');
   });
 });

@@ -264,9 +264,9 @@ export class Settler {
     // After `lease_lost` another process may own the job, so it is not settled.
     if (reason === 'lease_lost') this.#stops.recordOutage(delivery);
     else if (reason === 'timeout') this.#fail(delivery, { code: 'timeout', message });
-    else if (reason === 'hung' && (this.#isSpent(delivery) || (cancelsOnFailure(delivery) && job.requeues >= job.maxRequeues)))
+    else if (delivery.limits.isDefault || this.#isSpent(delivery) || (cancelsOnFailure(delivery) && job.requeues >= job.maxRequeues))
       this.#fail(delivery, { code: 'hung', message });
-    else if (reason === 'hung') this.#requeue(delivery, message);
+    else this.#requeue(delivery, message);
   }
 
   /** Reads the job to learn whether the transaction of `ctx.complete` was committed. If it was not, the attempt fails with `thrown`. */
@@ -407,7 +407,7 @@ export class Settler {
       const failure = (delivery.failure ??= await readFailure(this.storage, delivery.job.id));
       if (!failure) return nack;
       const job = asCleanUp(delivery.job, failure);
-      const isLast = error.code === 'discarded' || isLastAttempt(job);
+      const isLast = error.code === 'discarded' || error.code === 'hung' || isLastAttempt(job);
       // A retry of the dead job starts with new attempts.
       await saveFailure(this.storage, job, { ...failure, failed: isLast ? 0 : job.attempts + 1 });
       if (isLast) return this.#nack(delivery, error, { dead: true }, false, thrown);

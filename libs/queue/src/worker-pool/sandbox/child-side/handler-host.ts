@@ -9,7 +9,6 @@ import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
 import { warnOnce } from '../../../context/context-port.js';
 import { DeliveryContext } from '../../../context/handler-context.js';
-import { setInterval } from './primordials.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';
 
@@ -47,8 +46,6 @@ export class HandlerHost {
 
   async start(): Promise<void> {
     this.parent.listen((message) => this.#receive(message));
-    const { loopBeatMs } = this.settings;
-    if (loopBeatMs !== null) setInterval(() => this.parent.beat(), loopBeatMs).unref();
     // The Nest modules read this, because the file may create a second copy of the application.
     Reflect.set(globalThis, Symbol.for('orchd.sandbox'), this.settings.module);
     try {

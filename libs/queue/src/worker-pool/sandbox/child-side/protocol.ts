@@ -27,8 +27,6 @@ export interface SandboxSettings {
   /** The URL of the handler's module. */
   readonly module: string;
   readonly limits: TextLimits;
-  /** How often the event loop sends a heartbeat, or null if only the handler sends them. */
-  readonly loopBeatMs: number | null;
 }
 
 /** The storage's limits in characters. The sandbox applies them, so that oversized strings are never sent. */
