@@ -239,7 +239,7 @@ export class WorkerPool {
     await this.#maintenance?.prune();
   }
 
-  /** @internal Implements the option `requeueUnfinished` of `closeWhenEmpty`. */
+  /** @internal `closeWhenEmpty` calls this, because a job that is too long for one run would otherwise start again in every run. */
   requeueUnfinishedJobs(): void {
     this.#settler.requeuesUnfinished = true;
   }

@@ -165,6 +165,9 @@ export class Queue extends QueueService {
    * `isEmpty` is false if the time ran out, `close` was called first, or a job's encryption key is missing. It is also false if the remaining
    * jobs have no handler in this process. The call then logs their types, and gives up after about three seconds.
    *
+   * A job that is still running after `shutdownGraceMs` counts toward its `maxRequeues`, as if the process had been killed. A job that has
+   * saved a step or a cursor in this run, or that stops between steps, uses no requeue.
+   *
    * Rejects with `invalid_argument` for an invalid option, or if the queue has no workers. The queue is closed even if the call rejects.
    * Repeated calls return the same promise.
    */

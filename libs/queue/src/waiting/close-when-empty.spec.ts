@@ -158,7 +158,7 @@ describe('closeWhenEmpty', () => {
   });
 
   describe('with a job that outlasts the run', () => {
-    const SHORT = { timeoutMs: 1000, requeueUnfinished: true };
+    const SHORT = { timeoutMs: 1000 };
     const wait = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
     const undoable = async (_: unknown, ctx: WorkflowContext): Promise<void> => {
       await ctx.step('long', never);
@@ -168,29 +168,26 @@ describe('closeWhenEmpty', () => {
     };
     const dead = { state: 'dead', attempts: 0, requeues: 2, error: { code: 'hung' } };
 
-    it.each<[string, object, object, boolean]>([
-      ['uses no requeue without requeueUnfinished', never, { state: 'ready', requeues: 0 }, false],
-      ['makes it dead after maxRequeues', never, dead, true],
-      ['counts the jobs of a batch', { handleBatch: never, batch: { size: 2, waitMs: 5000 } }, dead, true],
-      ['does not undo it', { handle: undoable, cancelOnFailure: true, onCancel: job }, dead, true],
-      ['does not requeue with atMostOnce', { handle: never, atMostOnce: true }, { state: 'dead', requeues: 0 }, true],
+    it.each<[string, object, object]>([
+      ['makes it dead after maxRequeues', never, dead],
+      ['counts the jobs of a batch', { handleBatch: never, batch: { size: 2, waitMs: 5000 } }, dead],
+      ['does not undo it', { handle: undoable, cancelOnFailure: true, onCancel: job }, dead],
+      ['does not requeue with atMostOnce', { handle: never, atMostOnce: true }, { state: 'dead', requeues: 0 }],
       [
         'counts only the run that saves no step',
         (_: unknown, ctx: WorkflowContext) => ctx.step('a', () => 1).then(never),
         { requeues: 1, releases: 1 },
-        true,
       ],
       [
         'does not count a run that saves a cursor',
         (_: unknown, ctx: WorkflowContext) => ctx.save(Date.now()).then(never),
         { requeues: 0, releases: 2 },
-        true,
       ],
-      ['uses no requeue for a stop between steps', stepwise, { state: 'ready', requeues: 0, releases: 2 }, true],
-    ])('%s', async (_, handler, expected, requeueUnfinished) => {
+      ['uses no requeue for a stop between steps', stepwise, { state: 'ready', requeues: 0, releases: 2 }],
+    ])('%s', async (_, handler, expected) => {
       await enqueue([{ type: 'job', id: 'a', maxRequeues: 1 }]);
       const options = { handlers: { job: handler }, stopBetweenSteps: true, shutdownGraceMs: 2000 } as CreateQueueOptions;
-      for (let i = 0; i < 2; i++) await run(await open(options), { ...SHORT, requeueUnfinished });
+      for (let i = 0; i < 2; i++) await run(await open(options), SHORT);
       expect(await adapter.get('a')).toMatchObject(expected);
     });
 
@@ -234,7 +231,6 @@ describe('closeWhenEmpty', () => {
     ['timeoutMs', { timeoutMs: -1 }, {}],
     ['timeoutMs', { timeoutMs: '5000' }, {}],
     ['withinMs', { timeoutMs: 1, withinMs: null }, {}],
-    ['requeueUnfinished', { timeoutMs: 1, requeueUnfinished: 'yes' }, {}],
     ['queue', { timeoutMs: 1, queue: 'default' }, {}],
     ['handlers', { timeoutMs: 1 }, { handlers: undefined }],
     ['workers', { timeoutMs: 1 }, { workers: 0 }],

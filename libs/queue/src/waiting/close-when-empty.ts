@@ -1,5 +1,5 @@
 import { hasCode, InvalidArgumentError } from '@orchd/storage/core';
-import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
+import { checkObject, checkOptions, type OptionChecks } from '@orchd/storage/internal';
 import type { Log } from '../logging/log.js';
 import { isDuration } from '../mistakes/durations.js';
 import { defaultClock } from '../time/default-clock.js';
@@ -14,12 +14,6 @@ export interface CloseWhenEmptyOptions {
   readonly timeoutMs: number;
   /** A retry, a sleep, a delayed child or the timeout of a signal is waited for if it is due within this many milliseconds. Default: 0. */
   readonly withinMs?: number;
-  /**
-   * Counts a job that is still running after `shutdownGraceMs` toward its `maxRequeues`, as if the process had been killed. Otherwise, a job
-   * that is too long for a run starts again in every run. A job that has saved a step or a cursor in this run, or that stops between
-   * steps, uses no requeue. Default: false.
-   */
-  readonly requeueUnfinished?: boolean;
 }
 
 interface ServingPool {
@@ -34,7 +28,6 @@ interface ServingPool {
 const OPTION_CHECKS: OptionChecks<CloseWhenEmptyOptions> = {
   timeoutMs: isDuration(),
   withinMs: isDuration(),
-  requeueUnfinished: is.boolean,
 };
 
 /** The part of `closeWhenEmpty` before the shutdown. Resolves with whether the served queues became empty in time. */
@@ -45,13 +38,13 @@ export async function workUntilEmpty(
   options: Partial<CloseWhenEmptyOptions> = {},
 ): Promise<boolean> {
   checkObject('options', options);
-  const { timeoutMs, withinMs = 0, requeueUnfinished } = checkOptions('closeWhenEmpty', options, OPTION_CHECKS);
+  const { timeoutMs, withinMs = 0 } = checkOptions('closeWhenEmpty', options, OPTION_CHECKS);
   if (timeoutMs === undefined) throw new InvalidArgumentError('timeoutMs', 'is required');
   if (!pool) throw new InvalidArgumentError('handlers', 'are required for closeWhenEmpty, and workers must not be 0');
   // A job that cannot be decrypted is released with a delay, so the queue looks empty although work is left.
   let lacksKey = false;
   pool.deliveryEvents.subscribe((event) => (lacksKey ||= event.kind === 'warning' && event.topic === MISSING_KEY_TOPIC));
-  if (requeueUnfinished) pool.requeueUnfinishedJobs();
+  pool.requeueUnfinishedJobs();
   pool.start();
 
   // The deadline has its own timer, because the wait checks its timeout only after the storage has answered.

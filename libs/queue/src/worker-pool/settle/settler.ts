@@ -51,7 +51,7 @@ export interface Wait {
 
 const INTERRUPTED: JobError = { code: 'discarded', message: 'a shutdown interrupted it, and its handler has the option atMostOnce' };
 const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interrupted it, and its handler has the option atMostOnce' };
-const UNFINISHED = 'it was still running after shutdownGraceMs, and closeWhenEmpty has the option requeueUnfinished';
+const UNFINISHED = 'it was still running when the shutdownGraceMs of closeWhenEmpty had passed';
 const STATEFUL_SCHEMA =
   'The job has saved steps, which may have changed what the schema checks. A schema runs in every delivery, so it must not depend on state';
 
