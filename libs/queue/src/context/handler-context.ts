@@ -36,7 +36,7 @@ export class DeliveryContext implements WorkflowContext {
   static run(ctx: DeliveryContext, job: Job, handler: Handler, options: HandlerOptions): unknown {
     const { onCancel } = options;
     if (!onCancel && ctx.#port.workflow.cancelOnFailure)
-      throw new Error("cancelOnFailure requires onCancel in the options of the handler's module");
+      throw new Error("cancelOnFailure requires the handler's module to export onCancel");
     if (ctx.#job.cleanUp === undefined)
       return resultOf(onCancel ? ctx.#arm().then(() => whenLeased(ctx, () => handler.handle(job, ctx))) : handler.handle(job, ctx), ctx);
     if (!onCancel) throw new Error(NO_CLEAN_UP);

@@ -113,8 +113,7 @@ function isUrl(target: unknown): target is URL {
 }
 
 function checkModule(type: string, { protocol }: URL, { runIn, onCancel }: HandlerOptions): void {
-  if (onCancel)
-    throw new InvalidArgumentError('onCancel', `of '${type}' must be in its module: export default job.handler(fn, { onCancel })`);
+  if (onCancel) throw new InvalidArgumentError('onCancel', `of '${type}' must be exported by its module`);
   if (protocol !== 'file:') throw new InvalidArgumentError('module', `of '${type}' must be a file: URL`);
   if (runIn === 'inline')
     throw new InvalidArgumentError('runIn', `of '${type}' must be 'thread' or 'process', because its handler is a module file`);

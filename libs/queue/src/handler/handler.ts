@@ -142,7 +142,7 @@ export interface HandlerOptions {
    * Undoes the work of a job that is cancelled after it has started. This function runs with the job's saved steps, and then the job is
    * `cancelled`. It waits for the running steps, unless their delivery has timed out, hung or lost its lease.
    *
-   * If it fails for good, the job is dead, and a retry continues it. For a thread or a process, set it in the module. It cannot be
+   * If it fails for good, the job is dead, and a retry continues it. For a thread or a process, export it from the module. It cannot be
    * combined with `atMostOnce`, `removeOnDead` or `batch`.
    */
   readonly onCancel?: CancelHandler;
@@ -177,6 +177,8 @@ export interface JobHandlerOptions extends HandlerOptions {
  * loaded once per thread or process, so top-level state such as a Nest application context is shared by many jobs.
  */
 export interface HandlerModuleExports<P = unknown, R = unknown> extends Handler<P, R> {
+  /** The handler's {@link HandlerOptions.onCancel}. An `onCancel` in the module's options takes precedence. */
+  readonly onCancel?: CancelHandler<P>;
   /** Called before an unneeded thread or process exits. It has one second to finish. */
   close?(): unknown;
 }

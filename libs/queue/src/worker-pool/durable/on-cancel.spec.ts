@@ -202,6 +202,28 @@ it.each([Scope.DEFAULT, Scope.REQUEST])(
   },
 );
 
+it.each([
+  ['thread', 'export { handle, onCancel }'],
+  ['process', 'export { handle, onCancel }'],
+  ['thread', 'export default handle; export { onCancel }'],
+  ['thread', "export default { type: 'main', options: {}, handle }; export { onCancel }"],
+  ['thread', 'export default { handle, undo: onCancel, onCancel(job, ctx) { return this.undo(job, ctx); } }'],
+] as const)('runs the onCancel of a module in a %s after %s', async (runIn, exports) => {
+  const f = await SandboxFixture.create({}, runIn);
+  try {
+    f.handler(
+      'main',
+      `const handle = (job, ctx) => ctx.sleep('later', ${HOUR}), onCancel = (job, ctx) => ctx.log('refunded'); ${exports};`,
+    );
+    const id = await f.enqueue('main');
+    await f.inState(id, 'delayed');
+    await f.queue.cancel(id);
+    expect((await f.inState(id, 'cancelled')).log).toContain('refunded');
+  } finally {
+    await f.close();
+  }
+});
+
 it.each(['thread', 'process'] as const)("applies the onCancel and the steps of a definition's module in a %s", async (runIn) => {
   const f = await SandboxFixture.create({}, runIn);
   try {

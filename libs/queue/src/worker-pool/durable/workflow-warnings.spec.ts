@@ -1,6 +1,5 @@
 import { jest } from '@jest/globals';
 import { turns } from '../pool.fixture.js';
-import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
 import { HOUR, Workflow } from './workflow.fixture.js';
 
 let w: Workflow;
@@ -34,17 +33,6 @@ it('warns once about requests that join a clean-up, and does not read the holder
   expect(warn.mock.calls).toEqual([[expect.stringContaining("'main' job was merged into a cancelled job")]]);
   warn.mockRestore();
   expect(get).toHaveBeenCalledTimes(9);
-});
-
-it.each(['export', 'export default'])('warns once about a module with %s { handle, onCancel }', async (form) => {
-  const f = await SandboxFixture.create({}, 'thread');
-  try {
-    f.handler('main', `const handle = () => 1, onCancel = () => 2; ${form} { handle, onCancel };`);
-    for (let i = 0; i < 2; i++) await f.inState(await f.enqueue('main'), 'done');
-    expect(f.logged.filter((line) => line.includes('exports onCancel'))).toHaveLength(1);
-  } finally {
-    await f.close();
-  }
 });
 
 it("warns if the second step of a race's loser holds up a wait", async () => {

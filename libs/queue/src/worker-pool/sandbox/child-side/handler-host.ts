@@ -7,7 +7,6 @@ import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
 import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
-import { warnOnce } from '../../../context/context-port.js';
 import { DeliveryContext } from '../../../context/handler-context.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';
@@ -17,13 +16,9 @@ type HandlerModule = Partial<{
   handle: Handler['handle'];
   close: () => unknown;
   options: HandlerOptions;
-  onCancel: unknown;
+  onCancel: HandlerOptions['onCancel'];
   default: unknown;
 }>;
-
-const IGNORED_ON_CANCEL =
-  'its module exports onCancel, which is ignored, so a cancelled job does not clean up. ' +
-  'Use export const options = { onCancel }, or export default job.handler(fn, { onCancel })';
 
 /** Captured before a handler can replace it. */
 const exit = process.exit.bind(process);
@@ -35,8 +30,6 @@ export class HandlerHost {
   #options: HandlerOptions = {};
   #close: () => unknown = () => undefined;
   #hasSchemas = false;
-  /** Set until the first job has reported it. */
-  #hasIgnoredOnCancel = false;
   #current: SandboxPort | null = null;
 
   constructor(
@@ -65,18 +58,16 @@ export class HandlerHost {
     this.#hasSchemas = isSchema(options?.payload) || isSchema(options?.result);
     this.#handler = this.#hasSchemas ? withSchemas(handler, options!) : handler;
     // Unless it comes from `definition.handler`, an export named `options` can have members with other meanings.
-    const { onCancel, cancelOnFailure } = options ?? module.options ?? {};
+    const declared = options ?? module.options ?? {};
+    const holders = [declared, handler, module.default as HandlerModule | undefined, module];
+    const cleanUp = holders.find((holder) => typeof holder?.onCancel === 'function');
     const isDefined = handler !== module && typeof handler.type === 'string';
     this.#options = {
       ...(isDefined && options),
       payload: this.#hasSchemas ? options!.payload : undefined,
-      cancelOnFailure: cancelOnFailure === true || undefined,
-      onCancel: typeof onCancel === 'function' ? onCancel : undefined,
+      cancelOnFailure: declared.cancelOnFailure === true || undefined,
+      onCancel: cleanUp?.onCancel!.bind(cleanUp),
     };
-    // Calling such an export could run a function that was written for another purpose.
-    this.#hasIgnoredOnCancel =
-      !this.#options.onCancel &&
-      [module, module.default as HandlerModule | undefined, handler].some((holder) => typeof holder?.onCancel === 'function');
     // The result of `definition.handler` has no `close`, so the module exports it separately.
     this.#close = () => (handler.close ? handler.close() : module.close?.());
   }
@@ -107,8 +98,6 @@ export class HandlerHost {
       steps: mergeStepOptions(steps, workflow.steps) ?? (cancelOnFailure ? {} : undefined),
     });
     this.#current = port;
-    if (this.#hasIgnoredOnCancel) warnOnce(port, 'ignored onCancel', IGNORED_ON_CANCEL);
-    this.#hasIgnoredOnCancel = false;
     let reply: HandlerReply;
     try {
       const view = { ...job, payload: parsePayload(payload) };
