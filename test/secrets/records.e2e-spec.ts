@@ -73,24 +73,71 @@ describeWith([HISTORY], "an application's own objects", () => {
     }));
 });
 
-describe.each([
-  ['a stream', new Readable(), 'is stored as null'],
-  ['a response', { status: 200, url: '/?key=s3cret', request: new Readable() }, 'is stored without its request'],
-])('%s gets one warning with its path', (_, value, problem) => {
-  const payload = { files: Array(200).fill(value) };
+class Money {
+  readonly #cents = 500;
+  get cents(): number {
+    return this.#cents;
+  }
+}
 
-  it.each<[string, string, () => Promise<unknown>]>([
-    ['enqueue', 'payload', () => queue.enqueue({ type: 'plain', payload })],
-    ['enqueueMany', 'payload', () => queue.enqueueMany([1, 2].map(() => ({ type: 'plain', payload })))],
-    ['update', 'payload', () => queue.update('waiting', { payload })],
-    ['startOver', 'payload', () => queue.cancel('waiting').then(() => queue.startOver('waiting', { payload }))],
-    ['signal', 'value', () => queue.signal('waiting', 'files', payload)],
-    ['ctx.children', 'children[0].payload', () => queue.enqueueAndWait({ type: 'parent' })],
-  ])('in %s', async (_call, root, call) => {
+const LOSSES: [found: string, value: object][] = [
+  ['a stream', new Readable()],
+  ['an instance of Money that has only getters', new Money()],
+];
+
+describe.each<[string, string, (payload: unknown) => Promise<unknown>]>([
+  ['enqueue', 'payload', (payload) => queue.enqueue({ type: 'plain', payload })],
+  ['enqueueMany', 'payload', (payload) => queue.enqueueMany([1, 2].map(() => ({ type: 'plain', payload })))],
+  ['a nested child', 'payload', (payload) => queue.enqueue({ type: 'plain', children: [{ type: 'plain', payload }] })],
+  ['update', 'payload', (payload) => queue.update('waiting', { payload })],
+  ['startOver', 'payload', (payload) => queue.cancel('waiting').then(() => queue.startOver('waiting', { payload }))],
+  ['signal', 'value', (payload) => queue.signal('waiting', 'files', payload)],
+  ['ctx.children', 'children[0].payload', () => queue.enqueueAndWait({ type: 'parent', maxAttempts: 1 })],
+])('%s', (_, root, call) => {
+  async function send(value: unknown): Promise<unknown> {
+    const payload = { files: Array(200).fill(value) };
     const parent = (_job: Job, ctx: WorkflowContext) => ctx.children('all', [{ type: 'plain', payload }]).then(() => null);
     queue = await createQueue({ storage: 'memory', log, handlers: { plain: () => null, parent } });
     await queue.enqueue({ id: 'waiting', type: 'plain', delayMs: 3_600_000 });
-    await call();
-    expect(warnings).toEqual([expect.stringContaining(`${root}.files[0] ${problem}`)]);
+    return call(payload);
+  }
+
+  it('logs one warning with the path of a response', async () => {
+    await send({ status: 200, url: '/?key=s3cret', request: new Readable() });
+    expect(warnings).toEqual([expect.stringContaining(`${root}.files[0] is stored without its request`)]);
   });
+
+  it.each(LOSSES)('rejects %s', async (found, value) => {
+    await expect(send(value)).rejects.toThrow(`${root}.files[0]: must be a JSON value, not ${found}`);
+  });
+});
+
+it.each(LOSSES)('a stored or declared schedule rejects %s', async (found, payload) => {
+  queue = await createQueue({ storage: 'memory', log, handlers: { plain: () => null } });
+  await expect(queue.schedules.put('daily', { type: 'plain', cron: '@daily', payload })).rejects.toThrow(found);
+  expect(() => queue.registry.register('other', () => null, { schedules: { daily: { cron: '@daily', payload } } })).toThrow(found);
+});
+
+it.each(LOSSES)('a step that returns %s only gets a warning, because its work is done', async (_, value) => {
+  queue = await createQueue({
+    storage: 'memory',
+    log,
+    handlers: { plain: (_job, ctx) => ctx.step('pay', () => value).then(() => 'paid') },
+  });
+  expect(await queue.enqueueAndWait({ type: 'plain' })).toBe('paid');
+  expect(warnings).toEqual([expect.stringContaining("step 'pay' loses")]);
+});
+
+it('accepts an instance without content, with a getter next to its fields, or with toJSON', async () => {
+  const values = [
+    new (class Filter {})(),
+    Object.assign(new Money(), { currency: 'EUR' }),
+    new (class extends Money {
+      toJSON() {
+        return this.cents;
+      }
+    })(),
+  ];
+  queue = await createQueue({ storage: 'memory', log, handlers: { plain: ({ payload }: Job) => payload } });
+  expect(await queue.enqueueAndWait({ type: 'plain', payload: values })).toEqual([{}, { currency: 'EUR' }, 500]);
 });

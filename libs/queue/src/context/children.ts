@@ -1,5 +1,5 @@
 // The handler's side of children: cutting requests into batches, and reading outcomes. Neither holds more than one page in memory.
-import { fatal, invalidArgument, strictJson } from '../handler/context-errors.js';
+import { fatal, invalidArgument, requestJson, strictJson } from '../handler/context-errors.js';
 import type { ChildOutcome, ChildOutcomes } from '../handler/durable-context.js';
 import { applyRules, rulesOf } from '../handler/payload-rules.js';
 import type { JobRequest } from '../job/job-request.js';
@@ -24,7 +24,7 @@ export async function* batchesOf(requests: ChildRequests, skip: number, omit?: O
   for await (const request of requests) {
     if (++index < skip) continue;
     const path = `children[${index}]`;
-    let json = strictJson(request ?? null, path, invalidArgument, omit);
+    let json = requestJson(request ?? null, path, omit);
     const jobs = countJobs(request);
     const prepared = request?.defaults || jobs > 1 ? await prepareTree(request, path) : request;
     if (prepared !== request) json = strictJson(prepared, path);

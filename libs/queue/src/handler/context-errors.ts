@@ -1,5 +1,5 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
-import { jsonText, type OnOmission } from '../job/json-text.js';
+import { inputText, jsonText, type OnOmission } from '../job/json-text.js';
 import { invalidArgument } from '../mistakes/invalid-argument.js';
 import type { SavedFailure, StoredKind } from '../saved/step-format.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
@@ -17,11 +17,19 @@ export function fatal(error: Error, isDeliberate = false): Error {
 }
 
 /** Serializes a value, with an empty string for `undefined`. Throws the error that `fail` creates for a value that JSON would change. */
-export function strictJson(value: unknown, field: string, fail = invalidArgument, omit?: OnOmission): string {
-  const reject = (path: string, found: string): never => {
+export function strictJson(value: unknown, field: string, fail = invalidArgument): string {
+  return jsonText(value, field, rejecting(fail)) ?? '';
+}
+
+/** Serializes the request of a child by the rules for a payload. Throws `invalid_argument` for a value that JSON would change. */
+export function requestJson(request: unknown, field: string, omit?: OnOmission): string {
+  return inputText(request, field, rejecting(invalidArgument), omit) ?? '';
+}
+
+function rejecting(fail: typeof invalidArgument): (path: string, found: string) => never {
+  return (path, found) => {
     throw fail(path, `must be a JSON value, not ${found}`);
   };
-  return jsonText(value, field, reject, omit) ?? '';
 }
 
 /** Builds the error that a handler receives for a saved failure. */

@@ -3,7 +3,7 @@ import { counterpartOf } from '@orchd/storage/internal';
 import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage/core';
 import { hash } from 'node:crypto';
 import { timestampMs, type Instant } from './instant.js';
-import { jsonText, type OnOmission } from './json-text.js';
+import { inputText, type OnOmission } from './json-text.js';
 
 /** A job to enqueue. Only `type` is required. An invalid or unknown field is rejected with `invalid_argument`. */
 export interface JobRequest<P = unknown> {
@@ -189,12 +189,12 @@ function comparedPart(sentAs: unknown, { meta, group, children }: JobRequest): u
 
 /** Serializes a payload. Throws `invalid_argument` with a path such as `payload.items[3].at` for a value that JSON would change. */
 export function payloadText(payload: unknown, field = 'payload', omit?: OnOmission): string {
-  return jsonText(payload, field, rejectValue, omit) ?? 'null';
+  return inputText(payload, field, rejectValue, omit) ?? 'null';
 }
 
 /** Like `payloadText`, but a signal can have no value, which is stored as an empty string. */
 export function signalText(value: unknown, omit: OnOmission): string {
-  return jsonText(value, 'value', rejectValue, omit) ?? '';
+  return inputText(value, 'value', rejectValue, omit) ?? '';
 }
 
 function rejectValue(path: string, found: string): never {

@@ -28,6 +28,12 @@ type OnLoss = (path: string, found: string) => void;
 /** Receives a warning about a value that is left out because it may hold credentials. All items of a list share their `topic`. */
 export type OnOmission = (warning: string, topic: string, isNull: boolean) => void;
 
+interface Rules {
+  readonly lose: OnLoss;
+  readonly omit: OnOmission | undefined;
+  readonly isInput: boolean;
+}
+
 const OMISSIONS = {
   response: 'is stored without its request and its URL, because it looks like an HTTP response',
   connection: 'is stored as null, because it looks like a stream or a connection',
@@ -39,8 +45,20 @@ const OMISSIONS = {
  * refer to each other.
  */
 export function jsonText(value: unknown, root: string, lose: OnLoss, omit?: OnOmission): string | undefined {
+  return textOf(value, root, { lose, omit, isInput: false });
+}
+
+/**
+ * Like {@link jsonText}, for a payload or a signal. No work has been done yet, so a stream and an instance whose content is only in getters are
+ * losses too.
+ */
+export function inputText(value: unknown, root: string, lose: OnLoss, omit?: OnOmission): string | undefined {
+  return textOf(value, root, { lose, omit, isInput: true });
+}
+
+function textOf(value: unknown, root: string, rules: Rules): string | undefined {
   // Copying finds the location of a bad value, but is several times slower.
-  return stringify(roomAfter(value, MAX_LENGTH, MAX_DEPTH) >= 0 ? value : copyOf(value, root, lose, omit));
+  return stringify(roomAfter(value, MAX_LENGTH, MAX_DEPTH) >= 0 ? value : copyOf(value, root, rules));
 }
 
 /** Subtracts the size of a value from `room`. The result is negative if `JSON.stringify` might not preserve the whole value. Never throws. */
@@ -59,7 +77,7 @@ function roomAfterMembers(value: object, room: number, levels: number): number {
     const prototype: unknown = Object.getPrototypeOf(value);
     if (prototype !== Object.prototype && prototype !== null) {
       if (isDate(value)) return Number.isNaN(value.getTime()) ? -1 : room;
-      if (tagOf(value) !== 'Object' || 'toJSON' in value) return -1;
+      if (tagOf(value) !== 'Object' || 'toJSON' in value || Object.keys(value).length === 0) return -1;
     }
     for (const name in value) if ((room = roomAfter((value as Members)[name], room, levels)) < 0) break;
     return room;
@@ -87,17 +105,17 @@ interface Copy {
 }
 
 /** Builds what `JSON.stringify` would write, as plain objects. */
-function copyOf(value: unknown, root: string, lose: OnLoss, omit?: OnOmission): unknown {
+function copyOf(value: unknown, root: string, rules: Rules): unknown {
   const reported = new Set<string>();
   const loseOnce: OnLoss = (path, found) => {
     // A copy that starts again meets the same values again.
     if (reported.has(path)) return;
     if (reported.size < MAX_REMEMBERED) reported.add(path);
-    lose(path.length > MAX_PATH ? `${path.slice(0, MAX_PATH)}...` : path, found);
+    rules.lose(path.length > MAX_PATH ? `${path.slice(0, MAX_PATH)}...` : path, found);
   };
   for (const depth of REPEATS.depths) {
     try {
-      return new Copier(depth, loseOnce, omit).copy({ '': value }, '', root).value;
+      return new Copier(depth, { ...rules, lose: loseOnce }).copy({ '': value }, '', root).value;
     } catch (error) {
       if (error !== TOO_MANY_REPEATS) throw error;
     }
@@ -115,16 +133,19 @@ class Copier {
   /** @param repeatDepth Below this depth, an object that is part of a cycle is copied only once. */
   constructor(
     private readonly repeatDepth: number,
-    private readonly lose: OnLoss,
-    private readonly omit?: OnOmission,
+    private readonly rules: Rules,
   ) {}
 
   copy(holder: object, name: string, path: string): Copy {
-    const read = memberOf(holder, name);
+    const read = memberOf(holder, name, this.rules.isInput);
     if ('found' in read) return this.#lost(path, read.found, false);
     const { original, value, names, omission, numbers } = read;
     if (omission)
-      this.omit?.(`${path} ${omission}. Copy the fields that you need into a plain object`, path.replace(/\[.*\]/, ''), value === null);
+      this.rules.omit?.(
+        `${path} ${omission}. Copy the fields that you need into a plain object`,
+        path.replace(/\[.*\]/, ''),
+        value === null,
+      );
     if (names === null) return primitive(value);
     const depth = this.#parents.size;
     if (this.#parents.has(original)) return this.#lost(path, 'an object that contains itself', true);
@@ -169,7 +190,7 @@ class Copier {
   }
 
   #lost(path: string, found: string, isCut: boolean): Copy {
-    this.lose(path, found);
+    this.rules.lose(path, found);
     return { value: null, length: 1, repeatedLength: 0, levels: 0, isCut };
   }
 }
@@ -205,14 +226,16 @@ interface Member {
 }
 
 /** Returns a member as JSON sees it, or describes why JSON cannot represent it. */
-function memberOf(holder: object, name: string): Member | { found: string } {
+function memberOf(holder: object, name: string, isInput: boolean): Member | { found: string } {
   try {
     const original = (holder as Members)[name];
     const omission = isResponse(original) ? OMISSIONS.response : undefined;
     let value = omission ? responseData(original as Members) : original;
     // Programs return unread streams from steps, such as the body of undici's response, and a loss would fail the step.
     if (isConnection(value))
-      return hasListeners(value) ? { found: 'a stream or a connection' } : { value: null, names: null, omission: OMISSIONS.connection };
+      return isInput || hasListeners(value)
+        ? { found: 'a stream or a connection' }
+        : { value: null, names: null, omission: OMISSIONS.connection };
     if (isDate(value) && Number.isNaN(value.getTime())) return { found: 'an invalid Date' };
     // Primitives are checked too, because applications add `toJSON` to BigInt.
     const toJSON = value != null && typeof value !== 'function' ? (value as { toJSON?: unknown }).toJSON : undefined;
@@ -229,7 +252,10 @@ function memberOf(holder: object, name: string): Member | { found: string } {
     const isOpaque =
       [isNativeError, isMap, isSet, isDataView].some((is) => is(value)) ||
       (names.length === 0 && tag !== 'Object' && tag !== 'Array' && !ArrayBuffer.isView(value));
-    return isOpaque ? { found: `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}` } : { original, value, names, omission };
+    if (isOpaque) return { found: `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}` };
+    if (isInput && names.length === 0 && tag === 'Object' && getterOf(value) !== undefined)
+      return { found: `an instance of ${value.constructor?.name} that has only getters. Pass a plain object, or add a toJSON method` };
+    return { original, value, names, omission };
   } catch (error) {
     return { found: `a value that cannot be read (${error instanceof Error ? error.message : 'it threw'})` };
   }
@@ -239,14 +265,21 @@ function memberOf(holder: object, name: string): Member | { found: string } {
 export function findHiddenContent(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || 'toJSON' in value || isBoxedPrimitive(value) || isResponse(value)) return undefined;
   if (isConnection(value)) return 'a stream or a connection';
-  for (let holder = value; !isPlain(holder);) {
-    holder = Object.getPrototypeOf(holder) as object;
-    const getter = Object.entries(Object.getOwnPropertyDescriptors(holder)).find(([, member]) => 'get' in member)?.[0];
-    if (getter !== undefined) return `the getter '${getter}' of ${value.constructor?.name}`;
-  }
+  const getter = getterOf(value);
+  if (getter !== undefined) return `the getter '${getter}' of ${value.constructor?.name}`;
   const members = Object.values(value);
   if (members.length === 0 && !isPlain(value)) return `the private fields of ${value.constructor?.name}`;
   return members.reduce<string | undefined>((found, member) => found ?? findHiddenContent(member), undefined);
+}
+
+/** Returns the name of the first getter that an instance has from its class. */
+function getterOf(value: object): string | undefined {
+  for (let holder = value; !isPlain(holder);) {
+    holder = Object.getPrototypeOf(holder) as object;
+    const getter = Object.entries(Object.getOwnPropertyDescriptors(holder)).find(([, member]) => 'get' in member)?.[0];
+    if (getter !== undefined) return getter;
+  }
+  return undefined;
 }
 
 /** Whether JSON turns a `Date` in the value into a string. The value must have passed {@link jsonText}. */

@@ -9,7 +9,7 @@ export class Warnings {
 
   constructor(private readonly log: Pick<Log, 'warn'>) {}
 
-  /** Warns about the values that are left out of a payload or a signal. */
+  /** Warns about the HTTP responses in a payload or a signal, which lose their request. */
   omissionsOf(subject: string): (warning: string, topic: string) => void {
     return (warning, topic) => this.warn(`${subject}: ${warning}`, `${subject} ${topic}`);
   }
