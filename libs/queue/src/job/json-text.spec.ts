@@ -192,3 +192,34 @@ describe('an array of numbers', () => {
     });
   });
 });
+
+describe('a list that is too long', () => {
+  const MB = 1_000_000;
+  const lost = (name: string): string => `payload.${name}: longer than 16777216 characters`;
+
+  it.each<[string, () => unknown]>([
+    ['a Buffer', () => Buffer.alloc(50 * MB)],
+    ['a Buffer that is too long only because of its digits', () => Buffer.alloc(5 * MB, 200)],
+    ['many Buffers', () => Array.from({ length: 9 }, () => Buffer.alloc(MB))],
+    ['many typed arrays', () => Array.from({ length: 4 }, () => new Uint8Array(MB / 2))],
+    ['an array', () => Array<unknown>(9 * MB).fill(NaN, 0, 1)],
+  ])('is lost without being expanded if it is %s', (_, make) => {
+    const toJSON = jest.spyOn(Buffer.prototype, 'toJSON');
+    const outcome = textOf({ name: 'talk', file: make() });
+    const expanded = toJSON.mock.contexts.filter((buffer) => (buffer as Buffer).length > 1).length;
+    toJSON.mockRestore();
+    expect([outcome, expanded]).toEqual([{ text: '{"name":"talk","file":null}', losses: [lost('file')] }, 0]);
+  });
+
+  it('is the only loss if it is the longest of two that do not fit together', () => {
+    const { text, losses } = textOf({ thumbnail: Buffer.alloc(MB / 2), video: Buffer.alloc(8 * MB), name: 'talk' });
+    expect([text!.slice(text!.indexOf(']')), losses]).toEqual([']},"video":null,"name":"talk"}', [lost('video')]]);
+  });
+
+  it('is kept if the application writes Buffers in a form that fits', () => {
+    const toJSON = jest.spyOn(Buffer.prototype, 'toJSON').mockImplementation(() => 'a file');
+    const outcome = textOf({ file: Buffer.alloc(9 * MB) });
+    toJSON.mockRestore();
+    expect(outcome).toEqual({ text: '{"file":"a file"}', losses: [] });
+  });
+});

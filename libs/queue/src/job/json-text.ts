@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
 import { isBoxedPrimitive, isDataView, isDate, isMap, isNativeError, isSet, isTypedArray } from 'node:util/types';
 import { hasListeners, isConnection, isPlain, isRequestOptions, isResponse, responseData } from './library-objects.js';
@@ -20,6 +21,8 @@ const VALUE_WEIGHT = 16;
  * at which they fit.
  */
 const REPEATS = { values: 50_000, factor: 10, depths: [MAX_DEPTH, 4, 2, 1, 0] };
+const ONE_BYTE = Buffer.alloc(1);
+const TOO_LONG = `longer than ${MAX_LENGTH} characters`;
 const TOO_MANY_REPEATS = new Error('too many repeats');
 
 /** Receives the path and description of a value that JSON cannot represent. If it does not throw, the value becomes null. */
@@ -97,8 +100,8 @@ interface Copy {
   readonly value: unknown;
   /** Its JSON has at least this many characters. */
   readonly length: number;
-  /** How many of those characters repeat an earlier copy, or belong to a typed array that is too long to be serialized. */
-  readonly repeatedLength: number;
+  /** How many of those characters are known only by their count, because they repeat an earlier copy or belong to a list. */
+  readonly pendingLength: number;
   readonly levels: number;
   /** Whether it depends on the objects around it, because a cycle or a limit has cut it short. */
   readonly isCut: boolean;
@@ -154,13 +157,13 @@ class Copier {
     if (earlier === null && depth > this.repeatDepth) return this.#lost(path, 'an object that appears elsewhere', true);
     if (!earlier) this.#countValues(original, (numbers ?? names).length);
     const copy = earlier
-      ? { ...earlier, repeatedLength: earlier.length }
+      ? { ...earlier, pendingLength: earlier.length }
       : numbers
         ? copyNumbers(numbers)
         : this.#copyMembers(original, value as object, names, path);
     if (!earlier) this.#copies.set(original, copy.isCut ? null : copy);
     // Like any other result that is too long, it loses whole members of its root.
-    return depth <= 1 && copy.repeatedLength > MAX_LENGTH ? this.#lost(path, `longer than ${MAX_LENGTH} characters`, false) : copy;
+    return depth <= 1 && copy.pendingLength > MAX_LENGTH ? this.#lost(path, TOO_LONG, false) : copy;
   }
 
   #countValues(original: unknown, members: number): void {
@@ -178,33 +181,62 @@ class Copier {
       ? Array.from(source, (_, i) => this.copy(source, String(i), isLong ? path : `${path}[${i}]`))
       : names.map((name) => this.copy(source, name, isLong ? path : pathTo(path, name)));
     this.#parents.delete(original);
+    if (this.#parents.size === 0 && !isArray) this.#loseLongest(members, names, path);
     const value = isArray ? members.map((member) => member.value) : Object.fromEntries(names.map((name, i) => [name, members[i]!.value]));
-    const copy = { value, length: 2, repeatedLength: 0, levels: 1, isCut: false };
+    const copy = { value, length: 2, pendingLength: 0, levels: 1, isCut: false };
     for (const [i, member] of members.entries()) {
       if (member.value !== undefined) copy.length += member.length + (isArray ? 0 : names[i]!.length + 3);
-      copy.repeatedLength += member.repeatedLength;
+      copy.pendingLength += member.pendingLength;
       copy.levels = Math.max(copy.levels, member.levels + 1);
       copy.isCut ||= member.isCut;
     }
     return copy;
   }
 
+  /** Keeps the small members of a root whose large ones are only too long together. */
+  #loseLongest(members: Copy[], names: readonly string[], path: string): void {
+    let excess = members.reduce((sum, { pendingLength }) => sum + pendingLength, -MAX_LENGTH);
+    if (excess <= 0) return;
+    for (const [i, { pendingLength }] of [...members.entries()].sort(([, a], [, b]) => b.pendingLength - a.pendingLength)) {
+      members[i] = this.#lost(pathTo(path, names[i]!), TOO_LONG, false);
+      if ((excess -= pendingLength) <= 0) return;
+    }
+  }
+
   #lost(path: string, found: string, isCut: boolean): Copy {
     this.rules.lose(path, found);
-    return { value: null, length: 1, repeatedLength: 0, levels: 0, isCut };
+    return { value: null, length: 1, pendingLength: 0, levels: 0, isCut };
   }
 }
 
 function primitive(value: unknown): Copy {
-  return { value, length: typeof value === 'string' ? value.length + 2 : 1, repeatedLength: 0, levels: 0, isCut: false };
+  return { value, length: typeof value === 'string' ? value.length + 2 : 1, pendingLength: 0, levels: 0, isCut: false };
 }
 
-/** JSON writes a typed array as an object, with each index in quotes. */
+/** A Buffer stays one until it is serialized, because its `toJSON` needs eight bytes of the heap for each of its own. */
 function copyNumbers(numbers: Numbers): Copy {
-  const isArray = Array.isArray(numbers);
-  const value = isArray ? ([] as unknown[]).concat(numbers) : numbers.slice();
-  const length = 2 + value.length * (isArray ? 1 : String(value.length).length + 3);
-  return { value, length, repeatedLength: !isArray && length > MAX_LENGTH ? length : 0, levels: 1, isCut: false };
+  const length = lengthOf(numbers);
+  const copy = { length, pendingLength: length, levels: 1, isCut: false };
+  if (length > MAX_LENGTH) return { ...copy, value: null };
+  if (Buffer.isBuffer(numbers)) return { ...copy, value: Buffer.from(numbers) };
+  return { ...copy, value: Array.isArray(numbers) ? ([] as unknown[]).concat(numbers) : numbers.slice() };
+}
+
+/** The JSON of the list has at least this many characters. JSON writes a typed array as an object, with each index in quotes. */
+function lengthOf(numbers: Numbers): number {
+  if (Array.isArray(numbers) || isTooLong(numbers)) return 2 * numbers.length;
+  if (!Buffer.isBuffer(numbers)) return numbers.length * (String(numbers.length).length + 3);
+  return numbers.reduce((sum, byte) => sum + (byte < 10 ? 2 : byte < 100 ? 3 : 4), 0);
+}
+
+/** Each item of a list needs at least one character and a comma. */
+function isTooLong(value: object): boolean {
+  return (Array.isArray(value) || isTypedArray(value)) && 2 * value.length > MAX_LENGTH;
+}
+
+/** Some applications replace `toJSON`, for example to write Base64. */
+function isStandardBuffer(value: unknown): value is Buffer {
+  return Buffer.isBuffer(value) && value.toJSON === ONE_BYTE.toJSON && stringify(ONE_BYTE) === '{"type":"Buffer","data":[0]}';
 }
 
 /** Whether JSON finds nothing but finite numbers in an array, such as the bytes of a Buffer. The usual copy needs an object for each. */
@@ -221,7 +253,7 @@ interface Member {
   /** The names of its own members, or null for a primitive. */
   readonly names: string[] | null;
   readonly omission?: string;
-  /** Set if the value has only numbers, in which case its names are not listed. */
+  /** Set if the value has only numbers or too many items, in which case its names are not listed. */
   readonly numbers?: Numbers;
 }
 
@@ -239,13 +271,14 @@ function memberOf(holder: object, name: string, isInput: boolean): Member | { fo
     if (isDate(value) && Number.isNaN(value.getTime())) return { found: 'an invalid Date' };
     // Primitives are checked too, because applications add `toJSON` to BigInt.
     const toJSON = value != null && typeof value !== 'function' ? (value as { toJSON?: unknown }).toJSON : undefined;
+    if (isStandardBuffer(value)) return { original, value, names: [], numbers: value };
     if (typeof toJSON === 'function') value = toJSON.call(value, name);
     // A function on a class instance is not data. In a plain object, it is reported as lost.
     if (typeof value === 'function' && !isPlain(holder)) return { value: undefined, names: null };
     if (isBoxedPrimitive(value)) value = (value as object).valueOf();
     if (typeof value !== 'object' || value === null) return isJsonPrimitive(value) ? { value, names: null } : { found: describe(value) };
     if (isPlain(value) && isRequestOptions(value)) return { found: 'the options of a request' };
-    if (isNumbers(value)) return { original, value, names: [], numbers: value };
+    if (isTooLong(value) || isNumbers(value)) return { original, value, names: [], numbers: value as Numbers };
     const names = Object.keys(value);
     // A Map, Set or Promise does not keep its data in properties.
     const tag = tagOf(value);
