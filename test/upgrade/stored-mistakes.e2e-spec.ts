@@ -1,5 +1,6 @@
 // The last release accepted mistakes that are rejected in new input. Whatever it has stored with them must keep working.
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
+import { Readable } from 'node:stream';
 import * as current from 'orchd';
 import type { CreateQueueOptions, Job, JobRequest, Queue, ScheduleRequest, WorkflowContext } from 'orchd';
 import { silentLog as log } from '../../libs/queue/src/logging/log.js';
@@ -77,6 +78,7 @@ describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
       sleep: (ctx) => ctx.sleep('nap', AT),
       signal: (ctx) => ctx.waitForSignal('go', { timeoutMs: AT }),
       children: (ctx) => ctx.children('parts', [{ type: 'part', backoff: FOREIGN_BACKOFF }], { timeoutMs: AT }),
+      childPayload: (ctx) => ctx.children('parts', [{ type: 'part', payload: { file: new Readable() } }]),
       stepBackoff: (ctx) => ctx.step('call', flaky, { maxAttempts: 2, backoff: { delayMs: AT } }),
       stepOption: (ctx) => ctx.step('call', flaky, { maxAttempts: 2, backoff: { delayMs: 3_600_000 }, retries: 3 } as object),
     };
