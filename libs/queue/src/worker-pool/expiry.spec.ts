@@ -45,6 +45,11 @@ describe('expireAfterMs', () => {
     return (await f.record(id)).state;
   }
 
+  it('cancels the job although a restarted service forbids the first cancellation', async () => {
+    jest.spyOn(f.storage, 'cancel').mockRejectedValueOnce(new OrchdError('forbidden', 'not held'));
+    expect(await fateOf(await f.enqueue('code'))).toBe('cancelled');
+  });
+
   it('cancels a job that is claimed too late, and reports why', async () => {
     const cancelled: Job[] = [];
     f.registry.events.on('cancelled', (job) => cancelled.push(job));

@@ -6,6 +6,7 @@ import { RESERVED } from '../saved/reserved.js';
 import { savedValues } from '../saved/saved-values.js';
 import { isStoppedRun } from '../saved/stopped-runs.js';
 import { expiredMessage, isExpiredMessage } from '../saved/stored-messages.js';
+import { cancelHeldJob } from './held-calls.js';
 import type { PoolSettings } from './pool-options.js';
 
 /** A storage moves the due time of a ready job only into the future, so the new time must still be ahead when the call arrives. */
@@ -70,15 +71,11 @@ export async function expireJob(
   job: JobRecord,
   claimedWithRate: boolean,
 ): Promise<void> {
-  // `cancel` takes no lease, so it could otherwise stop a later delivery that another worker is running.
-  const [lease] = await storage.extend([{ lease: job }], leaseMs);
+  const lease = await cancelHeldJob(storage, job, leaseMs);
   if (lease === 'lost') return deliveryEvents.emit({ kind: 'revoked', job });
-  if (lease === 'held') {
-    await storage.cancel(job.id);
-    // Only the call that cancels the job refunds its start, because a second refund could exceed the rate. If the refund fails, the next
-    // job only starts later.
-    if (claimedWithRate || job.group?.rate) await storage.refund(job, { claimedWithRate }).catch(() => undefined);
-  }
+  // Only the call that cancels the job refunds its start, because a second refund could exceed the rate. If the refund fails, the next job
+  // only starts later.
+  if (lease === 'held' && (claimedWithRate || job.group?.rate)) await storage.refund(job, { claimedWithRate }).catch(() => undefined);
   const waitedMs = job.startedAt! - job.runAt;
   const error: JobError = { code: 'discarded', message: expiredMessage(waitedMs) };
   await storage.nack(job, error, { dead: true }).catch((problem: unknown) => {

@@ -43,6 +43,23 @@ it.each<[string, Workflow['handler'], string]>([
 });
 
 it.each([
+  ['the job', 0],
+  ['its child', 1],
+])('cleans up if a restarted service forbids the cancellation of %s until the lease is renewed', async (_, earlierCalls) => {
+  const { storage } = w.f;
+  const [cancel, extend] = [storage.cancel.bind(storage), jest.spyOn(storage, 'extend')];
+  let [calls, renewalsAtRestart] = [0, -1];
+  jest.spyOn(storage, 'cancel').mockImplementation((id) => {
+    if (calls++ === earlierCalls) renewalsAtRestart = extend.mock.calls.length;
+    return extend.mock.calls.length > renewalsAtRestart ? cancel(id) : Promise.reject(new OrchdError('forbidden', 'not held'));
+  });
+  w.f.registry.register('parcel', () => undefined);
+  await w.start((ctx) => ctx.children('ship', [{ type: 'parcel', delayMs: HOUR }], { timeoutMs: 0 }).then(fail), options);
+  expect(await w.settled()).toMatchObject({ state: 'cancelled', cleanUp: 'done', childCounts: { cancelled: 1 } });
+  expect([w.ran, calls]).toEqual([['refund failed'], 3]);
+});
+
+it.each([
   ['timeout', { timeoutMs: 100 }],
   ['hung', { heartbeatTimeoutMs: 100, maxRequeues: 0 }],
 ])('cleans up after the error %s', async (code, limits) => {
@@ -171,7 +188,8 @@ it('leaves a job dead that could not ask for a clean-up', async () => {
 });
 
 it('leaves a job dead that cannot be cancelled, and cleans it up after a retry', async () => {
-  jest.spyOn(w.f.storage, 'cancel').mockRejectedValueOnce(new OrchdError('forbidden', 'no scope'));
+  const forbidden = new OrchdError('forbidden', 'no scope');
+  jest.spyOn(w.f.storage, 'cancel').mockRejectedValueOnce(forbidden).mockRejectedValueOnce(forbidden);
   await w.start(w.work('check', 1), options);
   expect(await w.finish()).toMatchObject({ state: 'dead', error: { message: 'check is down' } });
   await w.f.queue.retry(w.id);

@@ -24,6 +24,7 @@ import { changedDeadline, waitId } from '../../saved/wait-changes.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
 import { leaseAfterDelay } from '../delivery-lease.js';
+import { repeatIfForbidden } from '../held-calls.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../../context/context-port.js';
@@ -180,7 +181,9 @@ export class DurableCallHandler {
       assertActive(delivery);
       delivery.heartbeat();
     };
-    const open = await this.#retrying(delivery, () => stopDescendants(this.storage, this.settings.events, delivery.job, onPage));
+    const stop = (): ReturnType<typeof stopDescendants> =>
+      this.#renewLease(delivery).then(() => stopDescendants(this.storage, this.settings.events, delivery.job, onPage));
+    const open = await this.#retrying(delivery, () => repeatIfForbidden(stop));
     if (open === null) return false;
     assertActive(delivery);
     const { minPollMs, maxPollMs } = POLICY.cleanUp;

@@ -5,6 +5,7 @@ import { stringify } from '../../job/json-text.js';
 import type { FinalFailure } from '../../saved/final-failure.js';
 import { RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
+import { cancelHeldJob } from '../held-calls.js';
 import { POLICY } from '../policy.js';
 
 /** Returns the job with the attempts of its clean-up, which the storage does not count. */
@@ -26,9 +27,7 @@ export async function cancelFailedJob(storage: StorageAdapter, job: JobRecord, f
   if ((await firstSaved(storage, job.id, { of: 'steps', prefix: RESERVED.cleanUp })) === undefined) return false;
   // From this write on, the handler never runs again, even if the process is killed before the next one.
   await saveFailure(storage, job, failure);
-  // `cancel` takes no lease, so it could otherwise stop a later job with the same id.
-  const [lease] = await storage.extend([{ lease: job }], leaseMs);
+  const lease = await cancelHeldJob(storage, job, leaseMs);
   if (lease === 'lost') throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished`);
-  await storage.cancel(job.id);
   return true;
 }
