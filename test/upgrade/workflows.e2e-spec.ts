@@ -99,6 +99,28 @@ function itContinuesWorkflows(newPlace: () => StorageSettings): void {
     },
   );
 
+  it.each(['sleep', 'signal'])('finishes a loop of a sleep next to a signal, if the old version has started its %s', async (first) => {
+    const deploy = deploys(newPlace());
+    async function order(_: Job, ctx: WorkflowContext): Promise<string> {
+      for (const round of [1, 2]) {
+        const waits = [
+          () => ctx.sleep(`pace-${round}`, round === 1 && first === 'sleep' ? WEEK : 1),
+          () => ctx.waitForSignal(`go-${round}`),
+        ];
+        await Promise.all((first === 'sleep' ? waits : waits.reverse()).map((wait) => wait()));
+      }
+      return ctx.step('ship', work('ship'));
+    }
+    const { id } = await (await deploy('old', { order })).enqueue({ type: 'order', maxAttempts: 1 });
+    await reached(id, first === 'sleep' ? isAsleep : ({ waitsFor }) => waitsFor === 'signal');
+
+    await deploy('new', { order });
+    if (first === 'sleep') await queue!.runNow(id);
+    for (const round of [1, 2]) await queue!.signal(id, `go-${round}`);
+    expect(await queue!.result(id)).toBe('ship');
+    await died((await queue!.enqueue({ type: 'order' })).id);
+  });
+
   it('keeps a failure that the old version has saved, and gives later steps attempts, after the handler has got the option steps', async () => {
     const deploy = deploys(newPlace());
     async function handle(_: Job, ctx: WorkflowContext): Promise<unknown> {

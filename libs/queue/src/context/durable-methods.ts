@@ -12,6 +12,7 @@ import { childOutcomes, type ChildRequests } from './children.js';
 import { FanOut } from './fan-out.js';
 import { History } from './history.js';
 import type { Call } from './pause-order.js';
+import { RacedSleeps } from './raced-sleeps.js';
 import { handled, runningStep, StepScheduler } from './step-scheduler.js';
 import { listed } from './shape-warnings.js';
 import { SignalWaits } from './signal-waits.js';
@@ -37,6 +38,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
   readonly #steps: Steps;
   readonly #fanOut: FanOut;
   readonly #signals: SignalWaits;
+  readonly #racedSleeps: RacedSleeps;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
   #isCursorInDoubt = false;
@@ -52,6 +54,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     this.#steps = new Steps(port, job, this.#log, scheduler, this.#history);
     this.#fanOut = new FanOut(port, job, this.#log, scheduler, this.#history);
     this.#signals = new SignalWaits(port, this.#log);
+    this.#racedSleeps = new RacedSleeps(port, this.#log, scheduler);
     // Branches of the handler that are still running must not start a step or a wait. A clean-up needs the values of their running steps (W5).
     const close = async (): Promise<void> => {
       scheduler.close(new Error('the handler has already finished'));
@@ -159,16 +162,20 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
   /** Once the handler has returned, a call that fails never settles. Nothing could handle its rejection, so the process would exit. */
   #call<T>(kind: Call['kind'], name: string, work: (call: Call) => Promise<T>): Promise<T> {
     const call = this.#scheduler.enter(kind, name);
+    this.#racedSleeps.called(call);
     const settle = async (): Promise<T> => {
+      let hasFailed = false;
       try {
         return await work(call).catch((error: unknown) => {
           if (this.#steps.isFailure(error)) throw error;
           return this.#scheduler.withhold(call, error);
         });
       } catch (error) {
+        hasFailed = true;
         if (!this.port.hasReturned) throw error;
       } finally {
         this.#scheduler.leave(call);
+        this.#racedSleeps.settled(call, hasFailed);
       }
       return new Promise(() => undefined);
     };
@@ -177,7 +184,12 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
 
   /** Lets running steps save their values first. Resolves if the handler can continue, and otherwise throws `JobSuspended`. */
   #wait(call: Call, ask: () => Promise<boolean>): Promise<void> {
-    return this.#scheduler.pause({ call, rank: 'wait', ask: () => this.#history.commit(call.name).then(ask) });
+    const start = (): Promise<boolean> => {
+      const message = this.#racedSleeps.check();
+      if (message !== undefined) return this.port.call('stop', { message, outcome: { verb: 'discard' } });
+      return this.#history.commit(call.name).then(ask);
+    };
+    return this.#scheduler.pause({ call, rank: 'wait', ask: start });
   }
 
   async #sleep(call: Call, requestedMs: number): Promise<void> {

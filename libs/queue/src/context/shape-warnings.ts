@@ -25,7 +25,6 @@ export class ShapeWarnings {
     if (this.#firstRival === undefined && call.depth === 0 && pending().some((other) => other !== call && other.kind === 'step'))
       this.#firstRival = call.number;
     if (call.kind === 'step') this.#lastStep = call;
-    else this.#checkWaits(pending().filter(({ kind }) => kind !== 'step'));
   }
 
   serving({ call, rank }: Pause, all: readonly Pause[]): void {
@@ -45,12 +44,6 @@ export class ShapeWarnings {
   returnedBefore(pending: readonly Call[]): void {
     if (pending.length > 0)
       reportLoss(this.port, `the handler returned too early: it did not await ${listed(pending)}, whose work may be lost`);
-  }
-
-  #checkWaits(waits: readonly Call[]): void {
-    if (waits.length < 2 || !waits.some(({ kind }) => kind === 'sleep')) return;
-    const problem = `${listed(waits)} are pending together, but waits run one after the other, so a sleep cannot limit another wait`;
-    warnOnce(this.port, 'raced sleep', `${problem}. Use the option timeoutMs of that wait`);
   }
 }
 
