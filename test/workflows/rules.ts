@@ -43,6 +43,12 @@ const FOR_ALL: Record<string, Rule> = {
     }
   },
 
+  *'A failure does not repeat a step that was running next to it'(run) {
+    if (run.plan.length > 0) return;
+    const successes = eventsOf(run, 'succeeded');
+    for (const { id } of successes) if (successes.filter((each) => each.id === id).length > 1) yield `${id} has succeeded twice`;
+  },
+
   *'A job that has met one version of the code gets that version, and one that old code has taken further does not'(run) {
     const old = eventsOf(run, 'entered').flatMap(({ epoch, value }) => (value ? epoch : []));
     const { body } = run.program;
@@ -99,8 +105,6 @@ const WITH_ATTEMPTS: Record<string, Rule> = {
   },
 
   *'A step does not exceed its attempts'(run) {
-    // A step that is still running when its handler throws is not saved, so each attempt of the job can start it again.
-    if (hasRaces(run.program.body)) return;
     const limit = STEP_ATTEMPTS * (1 + eventsOf(run, 'retried').length) + run.plan.length;
     const starts = eventsOf(run, 'started');
     for (const { id } of starts)

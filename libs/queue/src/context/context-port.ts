@@ -132,8 +132,6 @@ export interface ContextCalls extends DurableCalls {
   warn: { argument: { message: string }; result: void };
   /** Logs a warning about the handler's code, once per topic and job type. */
   warnOnce: { argument: { topic: string; message: string }; result: void };
-  /** Warns once per job type that the handler has thrown while steps were running, unless that has used the job's last attempt. */
-  warnOfRepeat: { argument: { message: string; usesAttempt: boolean }; result: void };
   /** Logs that a report or an option was truncated or dropped. Every job of a type may do that, so these warnings are rate limited. */
   reportLoss: { argument: { loss: string }; result: void };
 }

@@ -20,6 +20,7 @@ import { StepLog } from './step-log.js';
 import { Steps } from './steps.js';
 
 const CURSOR = 'cursor';
+const FINISHED = 'the handler has already finished';
 /** A message and the names of its job must fit in one broadcast. */
 const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
@@ -55,32 +56,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     this.#fanOut = new FanOut(port, job, this.#log, scheduler, this.#history);
     this.#signals = new SignalWaits(port, this.#log);
     this.#racedSleeps = new RacedSleeps(port, this.#log, scheduler);
-    // Branches of the handler that are still running must not start a step or a wait. A clean-up needs the values of their running steps (W5).
-    const close = async (): Promise<void> => {
-      scheduler.close(new Error('the handler has already finished'));
-      // A cancellation that makes one branch throw leaves the others their second to finish, unless they may share the handler's signal.
-      const { protectsSteps, isCancelled, readsOutsideSteps } = port.signals;
-      const hasGrace = !protectsSteps && isCancelled && readsOutsideSteps === 0;
-      if (hasGrace) void handled(port.call('awaitSteps', {}));
-      if (protectsSteps || hasGrace) await scheduler.idle();
-    };
-    port.exit = {
-      // The handler may not have awaited a step that was kept from starting, and the job must be neither done nor undone without that step.
-      returned: async () => {
-        if (this.#steps.stopped) await this.#steps.stopped;
-        scheduler.warnOfPending();
-        if (port.signals.protectsSteps) await close();
-      },
-      threw: async (thrown) => {
-        if (this.#steps.stopped && !this.#steps.isFailure(thrown)) await this.#steps.stopped.catch(() => undefined);
-        await close();
-        // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
-        if (port.signals.signal.aborted) return thrown;
-        const error = await this.#steps.unwind(thrown).catch(() => thrown);
-        this.#steps.warnOfUnfinished(error);
-        return error;
-      },
-    };
+    port.exit = { returned: () => this.#returned(), threw: (thrown) => this.#threw(thrown) };
   }
 
   /** Whether a shutdown has kept a step from starting. */
@@ -158,6 +134,32 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
       this.#hasDroppedMessage = true;
     }
   };
+
+  async #returned(): Promise<void> {
+    this.#steps.stopWaiting();
+    // The handler may not have awaited a step that was kept from starting, and the job must be neither done nor undone without that step.
+    if (this.#steps.stopped) await this.#steps.stopped;
+    this.#scheduler.warnOfPending();
+    if (!this.port.signals.protectsSteps) return;
+    this.#scheduler.close(new Error(FINISHED));
+    await this.#scheduler.idle();
+  }
+
+  async #threw(thrown: unknown): Promise<unknown> {
+    const { signals } = this.port;
+    if (this.#steps.stopped && !this.#steps.isFailure(thrown)) await this.#steps.stopped.catch(() => undefined);
+    // Branches of the handler that are still running must not start a step or a wait.
+    const refusal = new Error(FINISHED);
+    this.#scheduler.close(refusal);
+    await this.#steps.finishRunning(refusal);
+    // A cancellation that makes one branch throw leaves the others their second to finish, unless they may share the handler's signal.
+    const hasGrace = !signals.protectsSteps && signals.isCancelled && signals.readsOutsideSteps === 0;
+    if (hasGrace) void handled(this.port.call('awaitSteps', {}));
+    // A clean-up needs the values of all running steps, however long they take (W5).
+    if (signals.protectsSteps || hasGrace) await this.#scheduler.idle();
+    // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
+    return signals.signal.aborted ? thrown : this.#steps.unwind(thrown).catch(() => thrown);
+  }
 
   /** Once the handler has returned, a call that fails never settles. Nothing could handle its rejection, so the process would exit. */
   #call<T>(kind: Call['kind'], name: string, work: (call: Call) => Promise<T>): Promise<T> {

@@ -8,7 +8,7 @@ import type { Job } from '../job/job.js';
 import { isNotPercent } from '../job/progress.js';
 import { OBSERVED_SIGNAL, ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from './durable-methods.js';
-import { warnOfLateValue } from './late-values.js';
+import { interruptionOf, warnOfLateValue } from './late-values.js';
 import { noteSignalRead, runningStep } from './step-scheduler.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
@@ -142,12 +142,15 @@ export class DeliveryContext implements WorkflowContext {
     warnOnce(this.#port, 'ignored progress', NOT_PERCENT);
   };
   readonly log = (line: string): void => this.#port.log(line);
-  readonly complete = (completion: Completion<AnyTransaction>): Promise<void> => {
-    if (this.#durableMethods?.isStopped) return Promise.reject(new JobSuspended('(shutdown)'));
+  readonly complete = async (completion: Completion<AnyTransaction>): Promise<void> => {
+    if (this.#durableMethods?.isStopped) throw new JobSuspended('(shutdown)');
     const step = runningStep();
-    // The line is logged first, because the transaction locks the job.
-    if (step?.ownSignal?.aborted && !this.#port.signals.signal.aborted)
-      warnOfLateValue(this.#port, 'a step called ctx.complete', 'its timeout');
+    if (step?.port === this.#port && step.timeout?.hasFired) {
+      step.timeout.throwIfCutShort(step);
+      const interruption = interruptionOf(step);
+      // The line is logged first, because the transaction locks the job.
+      if (interruption && !this.#port.signals.signal.aborted) warnOfLateValue(this.#port, 'a step called ctx.complete', interruption);
+    }
     return this.#port.call('complete', completion);
   };
 }

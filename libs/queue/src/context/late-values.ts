@@ -1,4 +1,4 @@
-// Many streams end quietly when their signal fires, so a step can return half a value. Rejecting such a value could repeat finished work.
+// A step that returns after a signal has fired may have stopped early. Without evidence of that, its value is saved with a warning.
 import { reportLoss, type ContextPort } from './context-port.js';
 import type { StepFrame } from './step-scheduler.js';
 
@@ -7,7 +7,8 @@ export function interruptionOf(frame: StepFrame): string | undefined {
   const { signals } = frame.port;
   if (signals.isCancelled && signals.hasReadContextSignal) return 'a cancellation';
   for (let step: StepFrame | undefined = frame; step?.port === frame.port; step = step.outer) {
-    if (step.ownSignal?.aborted) return signals.forSteps.aborted ? 'a cancellation' : 'its timeout';
+    if (step.hasReadOwnSignal && signals.forSteps.aborted) return 'a cancellation';
+    if (step.hasReadOwnSignal && step.depth === 0 && step.timeout?.hasFired) return 'its timeout';
     if (step.hasReadShutdown && signals.isDraining) return 'ctx.shutdown had fired';
   }
   return undefined;

@@ -1,9 +1,9 @@
-// One call of a step's function: its options, its timeout, its transaction, and the description of its failure.
+// One call of a step's function: its options, its transaction, and the description of its failure.
 import type { AnyTransaction } from '@orchd/storage/core';
 import { checkedDelay } from '../backoff/checked-delay.js';
 import { invalidArgument, savedError } from '../handler/context-errors.js';
 import type { StepAttempt } from '../handler/durable-context.js';
-import { causesOf, errorFields, failureText, stackOf } from '../handler/failure-text.js';
+import { errorFields, failureText, stackOf } from '../handler/failure-text.js';
 import { isDeliberate, outcomeOf } from '../handler/handler-outcome.js';
 import { checkStepOptions, mergeStepOptions, rejectStepTimestamps, type StepOptions } from '../handler/step-options.js';
 import type { Job } from '../job/job.js';
@@ -47,18 +47,21 @@ export function optionsOf(
 /** Calls the function and saves its value. It rejects only with an error of orchd. */
 export async function runAndSave(
   name: string,
+  frame: StepFrame,
   store: AttemptStore,
   run: (complete: StepAttempt['complete']) => unknown,
 ): Promise<AttemptOutcome> {
   let isInTransaction = false;
   const complete: StepAttempt['complete'] = async ({ transaction, result }) => {
     if (transaction === undefined) throw invalidArgument('transaction', 'is missing. Without one, return the value from the step');
+    frame.timeout?.throwIfCutShort(frame);
     await store.save(result, transaction);
     isInTransaction = true;
   };
   let outcome: { value: unknown } | { thrown: unknown };
   try {
     outcome = { value: await run(complete) };
+    frame.timeout?.throwIfCutShort(frame);
   } catch (thrown) {
     outcome = { thrown };
   }
@@ -66,38 +69,6 @@ export async function runAndSave(
   // A commit can succeed although its reply is lost, and a function can return after a rollback.
   const committed = await store.reread();
   return committed ?? ('thrown' in outcome ? outcome : { thrown: new Error(`the transaction of step '${name}' was not committed`) });
-}
-
-const followers = new WeakMap<AbortSignal, AbortController[]>();
-
-/**
- * Returns a controller that also aborts when `source` does. Node 20 never frees a signal from `AbortSignal.any` that has a listener. The
- * followers of a source share one listener, because Node warns about more than ten.
- */
-function following(source: AbortSignal): AbortController {
-  if (!followers.has(source)) {
-    followers.set(source, []);
-    source.addEventListener('abort', () => followers.get(source)!.forEach((follower) => follower.abort(source.reason)));
-  }
-  const controller = new AbortController();
-  if (source.aborted) controller.abort(source.reason);
-  else followers.get(source)!.push(controller);
-  return controller;
-}
-
-/** Calls `run` with a signal that fires after the timeout, if there is one, or when the delivery is interrupted. */
-export async function withTimeout(port: ContextPort, timeoutMs: number, run: (signal: AbortSignal) => unknown): Promise<unknown> {
-  if (timeoutMs === 0) return run(port.signals.forSteps);
-  const timeout = following(port.signals.forSteps);
-  const reason = savedError({ name: 'TimeoutError', message: `took longer than ${timeoutMs} ms (timeoutMs of the step)` });
-  const cancel = port.setTimer(timeoutMs, () => timeout.abort(reason));
-  try {
-    return await run(timeout.signal);
-  } catch (error) {
-    throw causesOf(error).includes(reason) ? reason : error;
-  } finally {
-    cancel();
-  }
 }
 
 export function failedAttempt(
@@ -153,7 +124,7 @@ const SIGNAL_PROPERTY: PropertyDescriptor = {
 export function withSignal(step: Omit<StepAttempt, 'signal'>, signal: AbortSignal, frame: StepFrame): StepAttempt {
   const read = (): AbortSignal => {
     noteSignalRead(frame.port, frame);
-    frame.ownSignal = signal;
+    frame.hasReadOwnSignal = true;
     return signal;
   };
   Object.defineProperty(step, READ_SIGNAL, { value: read });

@@ -15,14 +15,23 @@ export interface StepFrame {
   /** Whether this step, or one inside it, has read a signal. */
   hasReadSignal?: boolean;
   hasReadShutdown?: boolean;
-  /** The step's signal, once its function has read it. */
-  ownSignal?: AbortSignal;
+  hasReadOwnSignal?: boolean;
+  /** The timeout of this step, or of the one that encloses it. */
+  timeout: FrameTimeout | undefined;
   /** How many steps enclose this one. */
   readonly depth: number;
   /** Set if this step, or one that encloses it, has its own attempts. It collects the names of the steps inside the attempt. */
   innerNames: string[] | undefined;
   /** The writes that must precede the step's value. */
   readonly beforeSave: (() => Promise<unknown>)[];
+}
+
+/** What a step and the steps inside it need to know about its timeout. */
+export interface FrameTimeout {
+  /** orchd reads this instead of `signal.aborted`, which would count as a check by the step. */
+  readonly hasFired: boolean;
+  /** @param step the step that is about to store or pass on its work. It defaults to the one that has the timeout. */
+  throwIfCutShort(step?: StepFrame): void;
 }
 
 /** If several steps ask to stop the delivery, the first of these outcomes wins. `undefined` stands for a failed attempt of the job. */
@@ -110,6 +119,7 @@ export class StepScheduler {
       isRunning: true,
       depth: outer ? outer.depth + 1 : 0,
       innerNames: outer?.innerNames,
+      timeout: outer?.port === this.port ? outer.timeout : undefined,
       beforeSave: [],
     };
     runningInProcess++;
@@ -196,6 +206,11 @@ export class StepScheduler {
 export function runningStep(): StepFrame | undefined {
   const step = currentStep.getStore();
   return step?.isRunning ? step : undefined;
+}
+
+/** Whether `outer` encloses the step. An undefined `outer` stands for the handler, which encloses every step. */
+export function isInside(step: StepFrame, outer: StepFrame | undefined): boolean {
+  return step.outer === outer || (step.outer !== undefined && isInside(step.outer, outer));
 }
 
 /**

@@ -12,10 +12,11 @@ import type { History } from './history.js';
 import { interruptionOf, warnOfLateValue } from './late-values.js';
 import type { Turn } from './outcome-order.js';
 import type { Call } from './pause-order.js';
-import { listed } from './shape-warnings.js';
+import { RunningSteps } from './running-steps.js';
 import { handled, runningStep, type StepScheduler } from './step-scheduler.js';
-import { failedAttempt, optionsOf, runAndSave, withSignal, withTimeout, type AttemptOutcome, type StepFunction } from './step-attempt.js';
+import { failedAttempt, optionsOf, runAndSave, withSignal, type AttemptOutcome, type StepFunction } from './step-attempt.js';
 import type { StepLog } from './step-log.js';
+import { StepTimeout } from './step-timeout.js';
 
 const INTERRUPTED: HandlerOutcome = { verb: 'snooze', inMs: 0, isInterrupted: true };
 
@@ -38,9 +39,10 @@ export class Steps {
   stopped: Promise<never> | null = null;
   /** For each error, the name of the innermost step that has thrown it. */
   readonly #throwers = new Map<unknown, string>();
-  /** The steps whose function has started, and has neither failed nor produced a value. */
-  readonly #unfinished = new Set<Call>();
+  readonly #running: RunningSteps;
   #hasRunStep = false;
+  /** Set once the handler has thrown. */
+  #refusal: Error | undefined;
 
   constructor(
     private readonly port: ContextPort,
@@ -48,7 +50,9 @@ export class Steps {
     private readonly log: StepLog,
     private readonly scheduler: StepScheduler,
     private readonly history: History,
-  ) {}
+  ) {
+    this.#running = new RunningSteps(port);
+  }
 
   /** Resolves with the JSON of the step's value. */
   async run(entered: Call, run: StepFunction, options: StepOptions | undefined): Promise<string> {
@@ -64,6 +68,17 @@ export class Steps {
     return this.history.failedStep(error) !== undefined || this.history.plainFailures.isReplayed(error);
   }
 
+  /** Call this when the handler has returned, after which no failure can reach it. */
+  stopWaiting(): void {
+    this.#running.wake();
+  }
+
+  /** Call this when the handler has thrown. It waits for the running steps, and rejects those whose function has not started. */
+  finishRunning(refusal: Error): Promise<void> {
+    this.#refusal = refusal;
+    return this.#running.finished();
+  }
+
   /** Resolves with the error to settle the job with, now that the handler has thrown. */
   async unwind(thrown: unknown): Promise<unknown> {
     const thrower = causesOf(thrown).flatMap((cause) => this.#throwers.get(cause) ?? [])[0];
@@ -76,14 +91,6 @@ export class Steps {
     if (this.history.isRevived(state, true)) return this.log.save('attempts', name, undefined).then(() => runAgain(name));
     const error = new Error(failedStepMessage(name, state.failed), { cause: thrown });
     return fatal(error, state.deliberate ?? isDeliberate(thrown));
-  }
-
-  /** Waiting for the running steps instead could hang the job or save half a value, because they may depend on the branch that failed. */
-  warnOfUnfinished(error: unknown): void {
-    if (this.#unfinished.size === 0) return;
-    const outcome = outcomeOf(error);
-    if (outcome?.verb === 'discard') return;
-    void handled(this.port.call('warnOfRepeat', { message: unfinishedWarning([...this.#unfinished]), usesAttempt: outcome === null }));
   }
 
   /** A saved outcome is replayed before the arguments are checked, because they may no longer be valid (W3). */
@@ -107,6 +114,7 @@ export class Steps {
 
   async #runWithoutAttempts(call: StepCall, failure: SavedFailure | undefined): Promise<Progress> {
     const { name } = call;
+    const frame = runningStep()!;
     await this.history.commit(name);
     if (!call.isReplayed && this.#mustNotStart(call)) return this.#stopBefore(call);
     const work = async (): Promise<string> => {
@@ -115,10 +123,14 @@ export class Steps {
       if (typeof outcome === 'string') return outcome;
       this.#reserveTurn(call);
       if (!this.#throwers.has(outcome.thrown)) this.#throwers.set(outcome.thrown, name);
+      // The failure keeps its turn while it waits, so a race has the same winner as in a replay. Waiting only for the handler to throw would
+      // be too late, because a `finally` block may abort the other steps, which would then save half of their values.
+      this.#running.delete(frame);
+      await this.#running.finished(frame.outer);
       throw outcome.thrown;
     };
     // The enclosing step repeats this one in its next attempt.
-    return runningStep()!.innerNames ? work() : this.history.plainFailures.run(name, failure, work);
+    return frame.innerNames ? work() : this.history.plainFailures.run(name, failure, work);
   }
 
   /** An error of orchd itself must not pass for the step's failure, so it stops the delivery without reaching the handler (W1). */
@@ -174,10 +186,11 @@ export class Steps {
     const { name, options: { timeoutMs = 0 } = {} } = call;
     const { port, log } = this;
     const frame = runningStep()!;
+    // An inner step must not start with half of its input, because the next attempt would skip it.
+    frame.timeout?.throwIfCutShort();
     this.#hasRunStep = true;
     const { readsOutsideSteps } = port.signals;
     const save = async (value: unknown, transaction?: AnyTransaction): Promise<string> => {
-      this.#unfinished.delete(call);
       // A step that listens may have returned early because of a cancellation, and a retry of the job would then skip its work.
       const listens = frame.hasReadSignal === true || port.signals.readsOutsideSteps > readsOutsideSteps;
       if (listens && port.signals.forSteps.aborted) throw transaction === undefined ? port.signals.forSteps.reason : leaseLost(name);
@@ -192,15 +205,15 @@ export class Steps {
       do await port.call('startStep', { name, timeoutMs, isNested: call.depth > 0 });
       while (port.isStartOverdue);
       port.signals.throwIfStopped(call.depth > 0);
-      return await runAndSave(name, { save, reread: () => log.reread('step', name) }, (complete) =>
-        withTimeout(port, timeoutMs, (signal) => {
+      if (this.#refusal && call.depth === 0) throw this.#refusal;
+      return await runAndSave(name, frame, { save, reread: () => log.reread('step', name) }, (complete) => {
+        const run = (signal: AbortSignal): unknown => {
           const step = withSignal({ complete, attempt }, signal, frame);
-          this.#unfinished.add(call);
           return resultOf(call.run(step), step);
-        }),
-      );
+        };
+        return timeoutMs === 0 ? run(port.signals.forSteps) : (frame.timeout = new StepTimeout(frame, timeoutMs)).run(run);
+      });
     } finally {
-      this.#unfinished.delete(call);
       if (log.get('step', name) === undefined) void handled(port.call('leaveStep', { name }));
     }
   }
@@ -214,9 +227,12 @@ export class Steps {
 
   /** Holds back the outcome of `work` until it is its turn. */
   async #inTurn(call: StepCall, work: () => Promise<Progress>): Promise<Progress> {
+    const frame = runningStep()!;
+    this.#running.add(frame, call);
     try {
       return await work();
     } finally {
+      this.#running.delete(frame);
       const { turn, depth } = call;
       call.turn = undefined;
       if (turn && this.scheduler.isAlone && !call.isReplayed) this.history.orderAt(depth).skip(turn);
@@ -237,13 +253,6 @@ function standstillWarning(name: string): string {
   return (
     `the shutdown began before step '${name}' could start, so this delivery has run no step. ` +
     'If that happens every time, move the slow code before that step into a step of its own'
-  );
-}
-
-function unfinishedWarning(calls: readonly Call[]): string {
-  return (
-    `the handler threw before ${listed(calls)} had finished, so that work may be repeated. ` +
-    'Await concurrent steps with Promise.allSettled before the handler throws'
   );
 }
 

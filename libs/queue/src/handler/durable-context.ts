@@ -29,8 +29,8 @@ export interface WorkflowContext extends JobContext {
    *
    * The step runs again if the process dies before the value is saved. {@link StepAttempt.complete} closes that gap on PostgreSQL.
    *
-   * The step can also run again if the attempt fails while `run` is running, as when another branch of `Promise.all` rejects. Await
-   * concurrent steps with `Promise.allSettled` first. In a loop, name steps by an index or an id, because names are logged and not encrypted.
+   * Steps can run concurrently, as in `Promise.all`. A failure waits until the steps next to it are saved, so they must not depend on each
+   * other. In a loop, name steps by an index or an id, because names are logged and not encrypted.
    *
    * Open a transaction inside `run`, never around the step, as `@Transactional()` on the handler does. A later wait or error would roll
    * the writes back, while the step stays saved.
@@ -57,7 +57,8 @@ export interface WorkflowContext extends JobContext {
    * Pass a definition of `defineSignal`, which skips the values that its schema rejects, or a name, whose values are not validated. To wait
    * for a signal more than once, give each wait its own name and pass the signal as `options.signal`, which is not an `AbortSignal`.
    *
-   * `options.timeoutMs` stops waiting after that many milliseconds, or when the job is run now. It defaults to no limit.
+   * `options.timeoutMs` stops waiting after that many milliseconds, or when the job is run now. It defaults to no limit. Calling
+   * `ctx.sleep` together with this wait, as in `Promise.race`, makes the job dead.
    */
   readonly waitForSignal: DefinedSignalWait & {
     <T = unknown>(
@@ -166,7 +167,7 @@ export interface StepAttempt {
    * return after the commit. `result` becomes the value of the step. It is available only to inline handlers.
    *
    * Rejects with `lease_lost` if the job was taken from this worker, or if the step has read its signal and a cancellation has fired
-   * it. Roll back in that case.
+   * it. Rejects with a `TimeoutError` if the step's timeout has cut it short. Roll back in both cases.
    */
   complete(this: void, completion: { readonly transaction: AnyTransaction; readonly result?: unknown }): Promise<void>;
 }

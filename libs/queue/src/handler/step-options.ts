@@ -10,7 +10,10 @@ export interface StepOptions {
   readonly maxAttempts?: number;
   /** The delay between attempts. Defaults to the job's backoff. */
   readonly backoff?: BackoffOptions;
-  /** Aborts the `signal` of an attempt after this many milliseconds. A value that is returned later still counts. Defaults to 0, for no limit. */
+  /**
+   * Aborts the `signal` of an attempt after this many milliseconds. The attempt fails with a `TimeoutError` if the function returns at once, or
+   * checks the signal afterwards. Any other late value is saved. Defaults to 0, for no limit.
+   */
   readonly timeoutMs?: number;
 }
 

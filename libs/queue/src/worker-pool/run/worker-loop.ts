@@ -473,8 +473,6 @@ function contextCalls(
   durable: DurableCallHandler,
   loop: WorkerLoop,
 ): ContextCallTable {
-  const warnOnce: ContextCallTable['warnOnce'] = async ({ job }, { topic, message }) =>
-    deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true });
   return {
     ...durable.calls,
     send: async ({ job, isActive }, { json }) => {
@@ -482,11 +480,8 @@ function contextCalls(
     },
     awaitSteps: async (delivery) => loop.onAwaitSteps?.(delivery),
     warn: async ({ job }, { message }) => jobLog(log, job).warn(`${jobLabel(job)}: ${message}`),
-    warnOnce,
-    warnOfRepeat: async (delivery, { message, usesAttempt }) => {
-      if (usesAttempt && (await durable.calls.isLastAttempt(delivery, {}))) return;
-      await warnOnce(delivery, { topic: 'unfinished step', message });
-    },
+    warnOnce: async ({ job }, { topic, message }) =>
+      deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true }),
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
     complete: (delivery, completion) => settler.complete(delivery, completion),
   };

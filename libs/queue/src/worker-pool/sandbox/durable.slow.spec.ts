@@ -43,15 +43,39 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
-  it('warns if it throws while a step is running, except in its last attempt', async () => {
+  it.each([
+    ['a step', "ctx.step('mail', mail)"],
+    ['a call', 'mail()'],
+  ])('saves a running step before the failure of %s finishes the attempt', async (_, failure) => {
     f.handler(
       'main',
-      `export const handle = (job, ctx) =>
-         Promise.all([ctx.step('charge', () => new Promise(() => {})), ctx.step('mail', () => Promise.reject(new Error('503')))]);`,
+      `import { setTimeout } from 'node:timers/promises';
+       export function handle(job, ctx) {
+         let fail;
+         const failed = new Promise((_, reject) => (fail = reject));
+         const mail = () => (ctx.attempt === 1 ? failed : 'sent');
+         const charge = () => setTimeout(20).then(() => fail(new Error('503'))).then(() => setTimeout(100, ctx.attempt));
+         failed.catch(() => {});
+         return Promise.all([ctx.step('charge', charge), ${failure}]);
+       }`,
       { maxAttempts: 2, backoff: { delayMs: 1 } },
     );
-    await f.dead(await f.enqueue('main'));
-    expect(f.logged.filter((line) => line.includes("threw before ctx.step('charge') had finished"))).toHaveLength(1);
+    expect(JSON.parse((await f.done(await f.enqueue('main'))).result!)).toEqual([1, 'sent']);
+  });
+
+  it('repeats a step that its timeout has cut short, and is dead if it races a sleep with a signal', async () => {
+    f.handler(
+      'main',
+      `import { once } from 'node:events';
+       export async function handle(job, ctx) {
+         const read = ({ attempt, signal }) => (attempt === 1 ? once(signal, 'abort').then(() => 'half') : 'whole');
+         await ctx.step('read', read, { timeoutMs: 1, backoff: { delayMs: 1 } });
+         await Promise.race([ctx.waitForSignal('approval'), ctx.sleep('limit', 1)]);
+       }`,
+    );
+    const { id, error } = await f.dead(await f.enqueue('main'));
+    expect(error!.message).toContain('Use the option timeoutMs');
+    expect((await f.queue.saved(id, { of: 'steps', name: 'read' })).values).toContainEqual(expect.objectContaining({ value: 'whole' }));
   });
 
   it('receives an invalid child as a final failure, which a retry only replays', async () => {

@@ -2,7 +2,7 @@
 import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
 import type { BatchContext } from '../../handler/batch-handler.js';
-import type { WorkflowContext } from '../../handler/durable-context.js';
+import type { StepAttempt, WorkflowContext } from '../../handler/durable-context.js';
 import type { HandlerOptions } from '../../handler/handler.js';
 import { DiscardJob } from '../../handler/thrown-outcomes.js';
 import { WorkerPool } from '../../worker-pool.js';
@@ -99,6 +99,9 @@ const REACTIONS: Record<string, Reaction> = {
   returns: ({ signal }) => work.promise.then(() => (signal.aborted ? 'value' : Promise.reject(new Error('the signal has not fired')))),
   throws: ({ signal }) => work.promise.then(() => signal.throwIfAborted()).then(() => 'value'),
 };
+
+/** Takes its signal, but finishes its work without looking at it again. */
+const finishesLate: Reaction = ({ signal }) => work.promise.then(() => signal && 'value');
 
 const FINISHES: Record<string, (react: Reaction) => Promise<void>> = {
   result: (react) => run(react),
@@ -321,8 +324,12 @@ describe('a step that returns after a signal has fired', () => {
   const timed = { timeoutMs: 1000 };
 
   it.each<[string | undefined, string, (ctx: WorkflowContext) => unknown]>([
-    ['its timeout', 'timeout', (ctx) => ctx.step('one', returns, timed)],
-    ['its timeout', 'timeout', (ctx) => ctx.step('outer', ({ signal }) => ctx.step('one', () => returns({ signal })).then(Boolean), timed)],
+    ['its timeout', 'timeout', (ctx) => ctx.step('one', finishesLate, timed)],
+    [
+      'its timeout',
+      'timeout',
+      (ctx) => ctx.step('outer', ({ signal }) => ctx.step('one', () => finishesLate({ signal })).then(Boolean), timed),
+    ],
     ['a cancellation', 'cancel', ({ signal, step }) => step('one', () => returns({ signal }))],
     ['ctx.shutdown had fired', 'shutdown', (ctx) => ctx.step('one', () => returns({ signal: ctx.shutdown }))],
     [undefined, 'timeout', (ctx) => ctx.step('one', ignores, timed)],
@@ -341,10 +348,24 @@ describe('a step that returns after a signal has fired', () => {
 
 it("marks the job's log if a step calls ctx.complete after its own timeout", async () => {
   await start();
-  await run((ctx) => ctx.step('one', (step) => REACTIONS.returns!(step).then(() => ctx.complete({ transaction })), { timeoutMs: 1000 }));
+  await run((ctx) => ctx.step('one', (step) => finishesLate(step).then(() => ctx.complete({ transaction })), { timeoutMs: 1000 }));
   await pass(1000);
   await finish();
   expect(await f.record(id)).toMatchObject({ state: 'done', log: [expect.stringContaining('ctx.complete after its timeout')] });
+});
+
+it.each(['ctx', 'step'] as const)('rejects %s.complete in a step that its timeout has cut short', async (owner) => {
+  await start();
+  const rejected = jest.fn();
+  const stopsEarly = async (ctx: WorkflowContext, step: StepAttempt): Promise<void> => {
+    const result = await REACTIONS.returns!(step);
+    await { ctx, step }[owner].complete({ transaction, result }).catch(rejected);
+  };
+  await run((ctx) => ctx.step('one', (step) => stopsEarly(ctx, step), { timeoutMs: 1000 }));
+  await pass(1000);
+  await finish();
+  expect(rejected.mock.calls).toMatchObject([[{ name: 'TimeoutError' }]]);
+  expect([(await f.record(id)).state, await saved()]).toEqual(['delayed', []]);
 });
 
 describe('the timeline', () => {
