@@ -23,6 +23,18 @@ describeRedis('managing jobs on Redis', () => {
     await eventually(async () => expect(await redis.space.keys('record*')).toEqual([]));
   });
 
+  it("frees a group's slot only after all concurrent cancellations, although Redis does not sync", async () => {
+    const group = { key: 'acme', limit: 1 };
+    const jobs = Array.from({ length: 20 }, (_, i) => newJob({ group, payload: JSON.stringify('x'.repeat(i < 10 ? 10 : 300_000)) }));
+    const ids = (await adapter.enqueue(jobs)).map(({ id }) => id);
+    // A call is repeated, and loses its position, if Redis does not have its script yet.
+    await adapter.deleteJob('missing');
+    const cancels = ids.map((id) => adapter.cancel(id));
+    await cancels[0];
+    expect(await adapter.counts()).toMatchObject({ ready: 0, cancelled: 20 });
+    await Promise.all(cancels);
+  });
+
   it('keeps format 4 until a feature of format 5 is used', async () => {
     const [first, second] = [await add(adapter), await add(adapter), await add(adapter)];
     await adapter.cancel(first);

@@ -55,6 +55,8 @@ export class JobActions {
         weigh: ({ args }) => weightOf(args.at(-1)),
         isPostponed: (reply) => reply === null,
         isOrdered: true,
+        // The holder of a slot goes last only within its batch, so the first half could start a job that the second one removes.
+        halveFrom: script === retire ? Infinity : undefined,
         async send(actions, follows) {
           const flat = actions.flatMap(({ name, id, args }) => [name, id, String(args.length), ...args]);
           return (await runner.run(script, [`${processId}:${script.name}`, follows ? 'follows' : '', ...flat])) as ActionReply[];
