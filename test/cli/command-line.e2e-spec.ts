@@ -191,6 +191,13 @@ it('two commands stop an incident and retry its jobs, and a scheduled job can be
   expect((await service.call<{ epoch: number }>('GET', `/jobs/${id}?wait_ms=30000`)).body.epoch).toBeGreaterThan(epoch);
   const later = (await run('enqueue', 'simulated', '{"work_ms":1}', '--delay', '1h')).stdout.trim();
   expect((await run('jobs', 'list', '--state', 'scheduled')).stdout).toContain(later);
+  await run('jobs', 'cancel', later);
+  expect((await run('jobs', 'retry', '--all', '--state', 'cancelled', '--dry-run')).stderr).toContain('will wait for that time again');
+  expect(await run('jobs', 'retry', later)).toMatchObject({
+    code: 0,
+    stdout: 'Retried 1 job.\n',
+    stderr: expect.stringContaining('1 job will wait for the scheduled time; orchd jobs run'),
+  });
   await run('jobs', 'run', later);
   expect((await service.call('GET', `/jobs/${later}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
 });

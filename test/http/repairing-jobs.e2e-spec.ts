@@ -159,6 +159,21 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('says that a cancelled job keeps its scheduled time', async () => {
+    const id = await new JobClient(service).accepted({ type: 'leaf', delay_ms: 3_600_000 });
+    await service.post(`/jobs/${id}/cancel`);
+    const { page, complaints } = await open('state=cancelled');
+    await page.check('thead input');
+    await page.click('.picked >> text=Retry…');
+    await page.locator('dialog >> text=will wait for that time again').waitFor();
+    await page.click('dialog >> text=Go back');
+    await page.click('.jobs tbody a');
+    await page.click('article >> text="Retry"');
+    await page.locator('text=Retried 1 job. It is still scheduled for').waitFor();
+    expect(await get(`/jobs/${id}`)).toMatchObject({ state: 'delayed' });
+    expect(complaints).toEqual([]);
+  });
+
   it('says that steps and children stay after an edit, and starts the job over', async () => {
     const { root } = await deadTree(branch({ depth: 1, text: 'bad' }));
     const { page, complaints } = await open(`job=${root}`);

@@ -153,7 +153,11 @@ export class QueueService {
         return isDeleted;
       },
       runNow: (job) => this.#edits.runNow(job.id, job),
-      assertAccepting: () => this.#assertAccepting(),
+      retry: async (job, states) => {
+        this.#assertAccepting();
+        await storage.redrive(job.id, { states });
+        await this.#cancelledRuns.afterRetry(job);
+      },
     };
     this.fleet = new Fleet(storage, pool?.clock ?? systemClock, pool?.figures ?? new FigureRecorder(storage, systemClock));
     this.schedules = new Schedules({
@@ -433,8 +437,11 @@ export class QueueService {
   }
 
   /**
-   * Makes a dead or cancelled job ready again and resets its attempt counters, even if a bulk retry would skip it. Rejects with `not_found`,
-   * `not_dead` or `draining`, and with `conflict` if the job has no payload any more, or is cancelled and has a `cleanUp`.
+   * Makes a dead or cancelled job ready again and resets its attempt counters, even if a bulk retry would skip it. A job that was cancelled
+   * before it ever started is delayed again if its `runAt` is still in the future. Use {@link runNow} to start it earlier.
+   *
+   * Rejects with `not_found`, `not_dead` or `draining`, and with `conflict` if the job has no payload any more, or is cancelled and has a
+   * `cleanUp`.
    *
    * With `from`, the steps are forgotten when the job next runs, and its log then lists them. An interrupted call can result in a plain
    * retry. On `remote`, `from` needs the scope `read` in addition to `operate`.
@@ -447,7 +454,7 @@ export class QueueService {
   async retry(id: string, options?: { from?: string }): Promise<Job> {
     if (typeof options !== 'number') checkOptionNames('retry', options, ['from']);
     this.#assertAccepting();
-    const retry = async (): Promise<Job> => toJob(await shown(this.storage, await this.storage.redrive(id)));
+    const retry = async (): Promise<Job> => toJob(await shown(this.storage, await this.#edits.retry(id)));
     return options?.from === undefined ? retry() : retryFrom(this.storage, id, options.from, retry);
   }
 

@@ -1,5 +1,14 @@
 import type { BulkQueryDto, BulkStepDto, JobDto } from '@orchd/api';
-import { addWarnings, asCounted, isCleaningUp, skippedJobsOf, warningTexts, type BulkWarnings, type SkippedJobs } from '@orchd/api/display';
+import {
+  addWarnings,
+  asCounted,
+  isCleaningUp,
+  KEPT_TIME_NOTE,
+  skippedJobsOf,
+  warningTexts,
+  type BulkWarnings,
+  type SkippedJobs,
+} from '@orchd/api/display';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';
@@ -132,6 +141,7 @@ async function applyToAll(
     }
     for (const text of warningTexts(warnings, (jobs) => counted(jobs, 'job'))) warn(text);
     if (warnings.scheduled_runs) report('pass --keep-scheduled to leave these runs unchanged');
+    if (plan.count > 0 && name === 'retry' && query.state?.includes('cancelled')) report(KEPT_TIME_NOTE);
     if (flags.dryRun)
       return context.answer(
         { ...plan, ...warnings, ...(why && { skipped_by: skippedBy }) },
@@ -163,6 +173,7 @@ async function applyToEach(
   const failures: unknown[] = [];
   let stopping = 0;
   let cleaning = 0;
+  let scheduled = 0;
   const work = async (): Promise<void> => {
     for (const [id, path] of pending) {
       try {
@@ -173,6 +184,7 @@ async function applyToEach(
         else outcome.refused.push({ id, code: `waits_for_${waitsFor}`, message: STILL_WAITING[waitsFor] });
         if (action.verb === 'Cancel' && isCleaningUp(job)) cleaning++;
         else if (job.state === 'active' && job.cancel_requested) stopping++;
+        else if (action.verb === 'Retry' && job.state === 'delayed' && job.waits_for === undefined) scheduled++;
       } catch (error) {
         if (concernsOneJob(error)) outcome.refused.push({ id, code: error.code, message: error.message });
         else failures.push(error);
@@ -183,6 +195,7 @@ async function applyToEach(
   await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
   if (cleaning > 0) report(`${counted(cleaning, 'job')} will clean up first; --force skips the clean-up`);
   if (stopping > 0) report(`asked ${counted(stopping, 'running job')} to stop; a handler that ignores the request may still finish`);
+  if (scheduled > 0) report(`${counted(scheduled, 'job')} will wait for the scheduled time; orchd jobs run starts a job earlier`);
   if (failures.length > 0) throw failures[0];
 }
 

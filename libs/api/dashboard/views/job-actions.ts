@@ -1,9 +1,9 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
-import { asCounted, isCleaningUp, maskText, noticeText, warningTexts } from '@orchd/api/display';
+import { asCounted, isCleaningUp, KEPT_TIME_NOTE, maskText, noticeText, warningTexts } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, addSkipped, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
-import { MAX_FAMILY_RETRY, offerToRetryParents, planRetry } from './job-repair.js';
+import { MAX_FAMILY_RETRY, offerToRetryParents, planRetry, retriedText } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
 import { count, jobs } from '../components/format.js';
@@ -83,7 +83,8 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
   if (counting.signal.aborted) return false;
   toast(null);
   const confirmed = { ...asCounted(verb, query.state, asOf), ...(hasOnlyRuns ? query : sparing) };
-  return confirmAndAct({ verb, ...plan, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
+  const warning = withKeptTimeNote(plan.warning, verb, query.state);
+  return confirmAndAct({ verb, ...plan, warning, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
 }
 
 export async function actOnSelected(
@@ -96,10 +97,15 @@ export async function actOnSelected(
   const hasOnlyRuns = selected.every((job) => job.pending_run_of);
   const included = selected.filter((job) => hasOnlyRuns || !job.pending_run_of).map(({ id }) => id);
   for (const { pending_run_of: name } of selected) if (name && !hasOnlyRuns) addSkipped(skipped, `of the schedule ${name}`, 1);
-  const [warning] = hasOnlyRuns ? warningTexts({ scheduled_runs: included }, jobs) : [];
+  const [aboutRuns = ''] = hasOnlyRuns ? warningTexts({ scheduled_runs: included }, jobs) : [];
+  const warning = withKeptTimeNote(aboutRuns, verb, address.state);
   const ids = verb === 'retry' ? await planRetry(included, address, skipped) : included;
   const areWaiting = address.state === 'ready' || address.state === 'delayed';
   return confirmAndAct({ verb, total: ids.length, skipped, paused, warning }, (limits) => actOnIds(verb, ids, skipped, limits, areWaiting));
+}
+
+function withKeptTimeNote(warning: string, verb: Verb, state: Query[string]): string {
+  return verb === 'retry' && state === 'cancelled' ? `${warning} ${KEPT_TIME_NOTE}`.trim() : warning;
 }
 
 async function confirmAndAct(question: Question & { readonly skipped: Skipped }, act: (limits: Limits) => Promise<void>): Promise<boolean> {
@@ -159,6 +165,7 @@ export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   const changed = await actOn(verb, job.id, query);
   if (verb === 'cancel' && isCleaningUp(changed)) toast(noticeText(changed)!);
   else if (changed.waits_for !== undefined && verb !== 'delete') toast(STILL_WAITING[changed.waits_for]);
+  else if (verb === 'retry') toast(retriedText('Retried 1 job', changed));
   else if (verb === 'run') toast('The job is ready to run now');
   else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
   if (verb === 'retry') await offerToRetryParents([job.id]);

@@ -4,7 +4,7 @@ import { escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsT
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson, type Field } from '../components/form.js';
-import { jobs } from '../components/format.js';
+import { dateTime, jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
 import { ApiError, call, pathOf } from '../data/api.js';
 import type { OpenJob } from '../data/page-data.js';
@@ -18,6 +18,11 @@ export const MAX_FAMILY_RETRY = 50;
 const MAX_OFFERED_PAYLOAD = 50_000;
 const POLL_MS = 1000;
 const NEW_KEYS = 'The copy has a new id, so idempotency keys that are made from the id do not prevent a second payment.';
+
+/** Adds the job's scheduled time to the confirmation of a retry, if the job has kept that time. */
+export function retriedText(confirmation: string, { state, waits_for: waitsFor, run_at: runAt }: JobDto): string {
+  return state === 'delayed' && waitsFor === undefined ? `${confirmation}. It is still scheduled for ${dateTime(runAt)}` : confirmation;
+}
 
 /** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
 export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
@@ -33,9 +38,9 @@ export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
     async submit({ payload }) {
       const change = changeOf(job, payload);
       if (change) await call('PATCH', pathOf('jobs', id), {}, change);
-      await actOn('retry', id);
+      const changed = await actOn('retry', id);
       retried.push(id);
-      toast(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged');
+      toast(retriedText(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged', changed));
     },
     alternative:
       hasSavedWork && !job.parent

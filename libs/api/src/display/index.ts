@@ -4,6 +4,7 @@ export { STEP_FIELDS, TRACE_ENTRIES } from './hidden-fields.js';
 export {
   forgottenStepsText,
   isCleaningUp,
+  KEPT_TIME_NOTE,
   NO_TIMEOUT_MS,
   noticeText,
   repeatedStepsText,

@@ -49,6 +49,9 @@ const NOTICES = {
   cleaned_up: undefined,
 };
 
+/** Precedes a bulk retry of cancelled jobs, whose report does not show which jobs are delayed again. */
+export const KEPT_TIME_NOTE = 'Jobs that were cancelled before their scheduled time will wait for that time again.';
+
 /** Explains a job's clean-up, or why it should not be retried. */
 export function noticeText({
   state,

@@ -16,7 +16,7 @@ import { assertValid } from '../validation/check.js';
 const NOT_FOUND = { 404: 'The job does not exist.' };
 const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.' };
 const RETRY = {
-  200: 'The job is ready.',
+  200: 'The job. It is `delayed` if it has to wait for its `run_at`, its children or a slot in its group.',
   ...NOT_FOUND,
   409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed, or it is cancelled and has a `clean_up`. With `from`, see `GET /jobs/{id}/retry`.',
 };
@@ -81,7 +81,7 @@ export class JobActionsController {
     if (check) assertValid(check, payload, 'payload');
   }
 
-  /** Retry a dead or cancelled job. It becomes ready, and its counters are reset to 0. */
+  /** Retry a dead or cancelled job. Its counters are reset to 0. A job that has never started keeps a future `run_at`. */
   @Post(':id/retry')
   @Operation({ id: 'retryJob', scope: 'operate', query: RetryJobQueryDto, responses: RETRY })
   async retry(@Req() http: HttpRequest<'id'>): Promise<JobDto> {

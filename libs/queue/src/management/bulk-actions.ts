@@ -13,8 +13,8 @@ export interface BulkHost {
   cancel(id: string, options: Pick<BulkOptions, 'children' | 'force'> & StatesOption): Promise<unknown>;
   delete(job: JobRecord, states: readonly JobState[]): Promise<boolean>;
   runNow(job: JobRecord): Promise<unknown>;
-  /** Throws `draining` if this process accepts no more jobs. */
-  assertAccepting(): void;
+  /** Rejects with `draining` if this process accepts no more jobs. */
+  retry(job: JobRecord, states: readonly JobState[]): Promise<unknown>;
 }
 
 export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiting' | 'force' | 'keepScheduled'> {
@@ -76,10 +76,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     // The retry of a job that died in its clean-up only continues the clean-up, which is needed whatever the parent has done.
     warning: async (job, { ancestry }) => (!job.cleanUp && (await ancestry.hasParentMovedOn(job)) ? 'parentMovedOn' : null),
     first: failedChildren,
-    apply: async ({ id }, { host, states }) => {
-      host.assertAccepting();
-      return host.storage.redrive(id, { states });
-    },
+    apply: (job, { host, states }) => host.retry(job, states),
   },
   run: {
     states: ['delayed'],

@@ -4,6 +4,7 @@ import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
+import { cancelledRunIds } from '../schedule/cancelled-runs.js';
 
 const TIME = '2100-01-01T00:00:00.000Z';
 const RUN = `pay:monthly:${TIME}`;
@@ -52,6 +53,28 @@ it('keeps a cancelled run only while deleting it would restore it', async () => 
   for (const id of [RUN, past]) await queue.cancel(id);
   expect(await queue.purge(FILTER, { keepScheduled: true })).toMatchObject({ count: 3 });
   expect(await queue.purge(FILTER)).toMatchObject({ count: 1, scheduledRuns: [RUN] });
+});
+
+describe.each<[string, () => Promise<unknown>]>([
+  ['a retry', () => queue.retry(RUN)],
+  ['a bulk retry', () => queue.bulk('retry', { states: ['cancelled'] })],
+])('%s of a cancelled run', (_, retry) => {
+  beforeEach(() => queue.update(RUN, { runAt: new Date(TIME) }));
+
+  it('returns the run to its schedule', async () => {
+    await queue.cancel(RUN);
+    await retry();
+    expect(await queue.get(RUN)).toMatchObject({ state: 'delayed', runAt: Date.parse(TIME) });
+    expect(await cancelledRunIds(storage, 'pay:monthly')).toEqual([]);
+  });
+
+  it('still uses the run up if it was brought forward', async () => {
+    await queue.runNow(RUN);
+    await queue.cancel(RUN);
+    await retry();
+    expect(await queue.get(RUN)).toMatchObject({ state: 'ready' });
+    expect(await cancelledRunIds(storage, 'pay:monthly')).toEqual([RUN]);
+  });
 });
 
 it('lists at most 20 runs, and none beyond the limit', async () => {

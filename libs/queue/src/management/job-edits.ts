@@ -56,6 +56,12 @@ export class JobEdits {
     });
   }
 
+  async retry(id: string): Promise<JobRecord> {
+    const retried = await this.storage.redrive(id);
+    await this.cancelledRuns.afterRetry(retried);
+    return retried;
+  }
+
   async runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
     const promoted = await changeWait(this.storage, job, 0, async () => {
       const reportedMs = job ? await this.fleetDefaults.expireAfterMsOf(job) : undefined;

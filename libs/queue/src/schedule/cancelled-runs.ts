@@ -27,6 +27,12 @@ export class CancelledRuns {
     if (run) await (job.runAt < run.at ? this.add(job) : this.removeUnlessStarted(job));
   }
 
+  /** A retry that keeps the time of a cancelled run returns the run to its schedule. `job` can be from before or after the retry. */
+  async afterRetry(job: JobRecord): Promise<void> {
+    const run = declaredRunOf(job);
+    if (run && job.startedAt === null && job.runAt >= run.at) await this.remove(job.id, job);
+  }
+
   async removeUnlessStarted(job: JobRecord): Promise<void> {
     if (job.starts === 0) await this.remove(job.id, job);
   }

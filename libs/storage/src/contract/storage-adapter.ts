@@ -209,7 +209,8 @@ export abstract class StorageAdapter extends StorageCoordination {
    * Cancels a job, and resolves with it when the change is durable. An active job stays active with `cancelRequested` until its delivery is
    * settled, and can be cancelled again in the meantime. Rejects with `not_found` or `already_finished`.
    *
-   * A job that has asked to clean up stays unfinished until it has done so, unless `force` is set (R41).
+   * A job that has asked to clean up stays unfinished until it has done so, unless `force` is set (R41). With the `edits` capability, a
+   * job that was promoted loses its future `runAt` (R28).
    */
   cancel(id: string, options?: CancelOptions): Promise<JobRecord> {
     return this.call(() => {
@@ -220,9 +221,9 @@ export abstract class StorageAdapter extends StorageCoordination {
   }
 
   /**
-   * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. A parent that has not
-   * started goes back to waiting for its open children (R28). Resolves with the job when that is durable. Rejects with `not_found` or
-   * `not_dead`, and with `conflict` if the job was emptied (R27), or is cancelled and has a `cleanUp` (R41).
+   * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. One that has never
+   * started goes back to waiting for its run time or its open children (R28). Resolves with the job when that is durable. Rejects with
+   * `not_found` or `not_dead`, and with `conflict` if the job was emptied (R27), or is cancelled and has a `cleanUp` (R41).
    */
   redrive(id: string, options?: StatesOption): Promise<JobRecord>;
   /** Retries a job in any state that allows it. This form can be passed to `map`. */

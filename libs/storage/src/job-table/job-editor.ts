@@ -24,11 +24,12 @@ export class JobEditor {
     entry.loadTexts();
     const event: RedriveEvent = { kind: 'redrive', id, epoch, at: now.wall, turn: this.jobs.states.lastTurn + 1 };
     const { runAt } = entry;
-    // A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
-    if (!entry.hasStarted && runAt > now.wall && this.jobs.families.find(entry)?.hasOpenChildren) {
+    const children = this.jobs.families.find(entry)?.childCounts();
+    // A job that has never started goes back to waiting, unless it was waiting for children that have finished since (R28).
+    if (!entry.hasStarted && runAt > now.wall && children?.open !== 0) {
       return this.jobs.rewrite(entry, () => {
         this.jobs.revive(entry, event);
-        this.#delay(entry, runAt, now, true);
+        this.#delay(entry, runAt, now, children !== undefined);
       });
     }
     const stored = state === 'dead' ? this.jobs.decided(entry, event) : this.jobs.rewrite(entry, () => this.jobs.revive(entry, event));

@@ -47,6 +47,8 @@ export function applyCancel(entry: JobEntry, event: CancelEvent): void {
   const detail = entry.ensureDetail();
   detail.mark = null;
   if (entry.keys?.cleanUp !== undefined) entry.keys.cleanUp = 'skipped';
+  // The job has been made due, so a retry must not wait for its old run time (R28).
+  if (entry.state === 'ready' || entry.waitsFor === 'group') entry.runAt = Math.min(entry.runAt, event.at);
   if (entry.state === 'active') detail.cancelRequested = true;
   else applyFinish(entry, event);
 }

@@ -109,6 +109,11 @@ export function newModelJob(request: ModelRequest, wall: number, serial: number,
   };
 }
 
+/** Returns true if the job is waiting only for a worker or a slot. */
+export function isDue({ state, waitsFor }: ModelJob): boolean {
+  return state === 'ready' || waitsFor === 'group';
+}
+
 export function isFinal(state: JobState): boolean {
   return state === 'done' || state === 'dead' || state === 'cancelled';
 }

@@ -12,7 +12,7 @@ import type {
 import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/saved-values.js';
 import assert from './assert.js';
 import { inSameGroup, keyHolder, openChildren } from './model-composition.js';
-import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
+import { isDue, isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
 import { ModelTransitions } from './model-transitions.js';
 
 /** The expected result of a call: its value, or the code with which it is rejected. */
@@ -211,6 +211,8 @@ export class Model extends ModelTransitions {
       job.cancelRequested = true;
     } else {
       job.lastSettle = null;
+      // R28 applies only with the `edits` capability, so the walk checks the new run time.
+      if (isDue(job) && job.runAt! > this.wall) job.runAt = null;
       this.finish(job, 'cancelled');
     }
     this.reconcile();
@@ -259,9 +261,10 @@ export class Model extends ModelTransitions {
     job.starts = job.attempts = job.requeues = job.releases = 0;
     job.finishedAt = job.finished = job.lastSettle = null;
     job.unique = undefined;
-    if (futureRunAt !== undefined && job.startedAt === null && openChildren(this.jobs, job).length > 0) {
+    const hasOpenChildren = openChildren(this.jobs, job).length > 0;
+    if (futureRunAt !== undefined && job.startedAt === null && (hasOpenChildren || job.outcomes.size === 0)) {
       this.delayUntil(job, futureRunAt);
-      job.waitsFor = 'children';
+      if (hasOpenChildren) job.waitsFor = 'children';
     } else {
       this.makeDue(job);
     }
@@ -294,7 +297,7 @@ export class Model extends ModelTransitions {
     if (job === undefined) return { rejected: 'not_found' };
     if (job.state === 'active') return { rejected: 'not_finished' };
     if (job.state === 'done' || (isFinal(job.state) && runAt !== undefined)) return { rejected: 'already_finished' };
-    const isQueued = job.state === 'ready' || job.waitsFor === 'group';
+    const isQueued = isDue(job);
     const delays = runAt !== undefined && runAt > this.wall;
     if (delays && job.waitsFor === 'group' && job.request.group!.limit === 1 && job.startedAt !== null) return { rejected: 'conflict' };
     job.payload = payload ?? job.payload;

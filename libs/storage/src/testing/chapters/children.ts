@@ -297,6 +297,17 @@ export const children: KitChapter = {
       },
     },
     {
+      title: 'do not leave a redriven parent waiting for its timeout if they have finished since its cancellation (R28)',
+      only: ['children', 'edits'],
+      async run(bench) {
+        await addFamily(bench, ['a'], {}, { delayMs: HOUR_MS });
+        await bench.adapter.cancel('parent');
+        await bench.adapter.deleteJob('a');
+        if (bench.capabilities.persistent) await bench.crash();
+        assert.equal((await bench.adapter.redrive('parent')).state, 'ready');
+      },
+    },
+    {
       title: 'still hold and wake their parent after a crash',
       only: ['children', 'persistent'],
       async run(bench) {

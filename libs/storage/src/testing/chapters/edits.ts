@@ -78,7 +78,7 @@ export const deleteJob: KitChapter = {
       title: 'makes a cancelled job ready again, even if it was cancelled while it was active',
       only: ['edits'],
       async run(bench) {
-        const ids = await bench.addAll(2, (i) => (i === 1 ? { delayMs: HOUR_MS } : {}));
+        const ids = await bench.addAll(2);
         const lease = await bench.take();
         for (const id of ids) await bench.adapter.cancel(id);
         await bench.adapter.release(lease);
@@ -93,6 +93,66 @@ export const deleteJob: KitChapter = {
           again.map(({ id }) => id),
           ids,
         );
+      },
+    },
+    {
+      title: 'keeps the run time of a cancelled job that has never started',
+      only: ['edits'],
+      async run(bench) {
+        const id = await bench.add({ delayMs: HOUR_MS });
+        const before = await bench.get(id);
+        await bench.adapter.cancel(id);
+        assert.deepEqual(await bench.adapter.redrive(id), before);
+        if (bench.capabilities.persistent) await bench.crash();
+        assert.deepEqual([await bench.get(id), await bench.claimIds()], [before, []]);
+      },
+    },
+    {
+      title: 'wakes a waiting claim when such a job is due',
+      only: ['edits'],
+      async run(bench) {
+        const id = await bench.add({ delayMs: bench.ms(500) });
+        await bench.adapter.cancel(id);
+        const waiting = bench.claim({ waitMs: 60_000 });
+        await pending(waiting, 'the claim waits while the job is cancelled');
+        await bench.adapter.redrive(id);
+        assert.equal((await bench.during(waiting, bench.ms(500), 'a claim of the redriven job'))[0]?.id, id);
+      },
+    },
+    {
+      title: 'does not keep the backoff of a cancelled job',
+      only: ['edits'],
+      async run(bench) {
+        const id = await bench.add();
+        await bench.adapter.nack(await bench.take(), { code: 'failed', message: 'no' }, { retryInMs: HOUR_MS });
+        await bench.adapter.cancel(id);
+        assert.equal((await bench.adapter.redrive(id)).state, 'ready');
+      },
+    },
+    {
+      title: 'does not delay a job again that was promoted before it was cancelled',
+      only: ['edits', 'promotes'],
+      async run(bench) {
+        const id = await bench.add({ delayMs: HOUR_MS });
+        await bench.adapter.promote(id);
+        const { runAt, finishedAt } = await bench.adapter.cancel(id);
+        assert.equal(runAt, finishedAt);
+        if (bench.capabilities.persistent) await bench.crash();
+        assert.equal((await bench.adapter.redrive(id)).state, 'ready');
+      },
+    },
+    {
+      title: 'gives a job that keeps its run time no slot, and returns a promoted job to the wait queue (R17)',
+      only: ['edits', 'promotes', 'groups'],
+      async run(bench) {
+        await bench.addAll(3, (i) => ({ id: 'abc'[i], group: { key: 'acme', limit: 1 }, ...(i > 0 && { delayMs: HOUR_MS }) }));
+        await bench.adapter.promote('c');
+        for (const id of ['b', 'c']) await bench.adapter.cancel(id);
+        if (bench.capabilities.persistent) await bench.crash();
+        for (const id of ['b', 'c']) await bench.adapter.redrive(id);
+        await bench.assertStates({ a: 'ready', b: 'delayed', c: 'group' });
+        await bench.adapter.ack(await bench.take());
+        await bench.assertStates({ b: 'delayed', c: 'ready' });
       },
     },
   ],

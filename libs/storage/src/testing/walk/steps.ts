@@ -1,5 +1,6 @@
 import assert from '../assert.js';
 import { LIMITS, type PrunePolicy } from '../../contract/index.js';
+import { isDue } from '../model-job.js';
 import { newTimedRequest, newRequest, QUEUES, repeatedRequest, TYPES } from './requests.js';
 import { repeatSettle, settle } from './settle-steps.js';
 import type { Step, Walk } from './walk.js';
@@ -59,8 +60,14 @@ export async function cancelJob(walk: Walk, id: string, force: boolean, dead = f
   const before = walk.model.find(id);
   const { capabilities } = walk.bench.adapter;
   const unchanged = before === undefined || (before.cancelRequested && !dead);
+  const wasDue = before !== undefined && isDue(before);
   const expected = dead ? walk.model.cancelDead(id, capabilities, force) : walk.model.cancel(id, force);
-  await walk.same(walk.bench.adapter.cancel(id, { force, dead }).then(seen(walk)), expected);
+  const cancelled = walk.bench.adapter.cancel(id, { force, dead });
+  await walk.same(cancelled.then(seen(walk)), expected);
+  if (wasDue && capabilities.edits) {
+    const { runAt, finishedAt } = await cancelled;
+    assert.ok(runAt <= (finishedAt ?? Infinity), `${id} was due when it was cancelled, so its runAt is not in the future`);
+  }
   if ('value' in expected && !unchanged) walk.markDurable();
   return `${id}${force ? ' with force' : ''} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
 }
@@ -75,15 +82,17 @@ const promote: Step = async (walk) => {
 };
 
 const redrive: Step = async (walk) => {
-  const dead = walk.model.jobs.filter(({ state }) => state === 'dead');
-  const id = dead.length > 0 && walk.random.chance(0.8) ? walk.random.pick(dead).id : anyJob(walk);
   const { adapter, capabilities } = walk.bench;
+  const failed = walk.model.jobs.filter(({ state }) => state === 'dead' || (state === 'cancelled' && capabilities.edits));
+  const id = failed.length > 0 && walk.random.chance(0.8) ? walk.random.pick(failed).id : anyJob(walk);
   const stored = walk.model.find(id)?.state === 'cancelled' ? await adapter.get(id) : null;
+  // A short delay must not expire between this read and the redrive.
+  if (stored !== null && !walk.exact && !walk.composed) await walk.advance(SURE_TO_BE_DUE_MS);
   const futureRunAt = stored !== null && stored.runAt > (await adapter.wallTime()) ? stored.runAt : undefined;
   const expected = walk.model.redrive(id, capabilities, futureRunAt);
   await walk.same(adapter.redrive(id).then(seen(walk)), expected);
   if ('value' in expected) walk.markDurable();
-  return `${id} -> ${'value' in expected ? 'ready' : expected.rejected}`;
+  return `${id} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
 };
 
 const forget: Step = async (walk) => {

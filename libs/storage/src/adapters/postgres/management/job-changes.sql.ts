@@ -59,7 +59,8 @@ const IS_ARMED = `epoch > 0 AND NOT cancel_requested AND (SELECT true FROM ${STE
 
 /**
  * Cancels the jobs, or requests a clean-up if `cleansUp` holds (R41). The holder of a lease is notified once, and again if its clean-up is
- * skipped. A job that has changed since the statement's snapshot is left to a repeat, because it may just have asked for a clean-up.
+ * skipped. A job that has changed since the statement's snapshot is left to a repeat, because it may just have asked for a clean-up. A job
+ * that has been made due loses its future run time, so that a retry does not wait for it (R28).
  */
 const cancelJobs = (cleansUp: string): string => `
 plan AS MATERIALIZED (SELECT *, ${cleansUp} AS cleans_up FROM held),
@@ -68,6 +69,8 @@ job AS (
     cancel_requested = job.state = 'active',
     state = CASE WHEN job.state = 'active' THEN 'active' WHEN cleans_up THEN 'ready' ELSE 'cancelled' END,
     finished_at = CASE WHEN job.state = 'active' OR cleans_up THEN NULL ELSE now END,
+    run_at = CASE WHEN job.state = 'ready' AND NOT cleans_up THEN least(run_at, now) ELSE run_at END,
+    real_run_at = CASE WHEN waits_for = 'group' THEN least(real_run_at, now) ELSE real_run_at END,
     starts = CASE WHEN cleans_up THEN ${CLEAN_UP_OWED} ELSE least(job.starts, ${CLEAN_UP_SKIPPED}) END,
     remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,
     turn = CASE WHEN cleans_up AND job.state = 'ready' THEN job.turn ELSE plan.turn END, settle = NULL
@@ -92,11 +95,19 @@ job AS (UPDATE orchd.job SET state = 'ready', turn = held.turn FROM held WHERE $
 ${notifyWaiting('job')}`,
 });
 
-/** The time until which a redriven parent waits for its children again, or null. The handler of a started job repeats its own wait (R28). */
-const WAITS_UNTIL = `CASE WHEN job.started_at IS NULL AND coalesce(job.real_run_at, job.run_at) > now AND (
+const RUN_AT = 'coalesce(job.real_run_at, job.run_at)';
+/**
+ * What a redriven job waits for: 'children', 'time' or null. A job that has never started goes back to waiting, unless it was waiting for
+ * children that have finished since (R28).
+ */
+const NEXT_WAIT = `CASE WHEN job.started_at IS NOT NULL OR ${RUN_AT} <= now THEN NULL
+  WHEN (
     SELECT true FROM orchd.job AS child
     WHERE child.parent = job.id AND child.parent_created_at = job.created_at AND child.finished_at IS NULL ORDER BY child.id DESC LIMIT 1
-  ) THEN coalesce(job.real_run_at, job.run_at) END`;
+  ) THEN 'children'
+  WHEN job.waits_for IS DISTINCT FROM 'children' AND (
+    SELECT true FROM orchd.saved WHERE job_id = job.id AND job_created_at = job.created_at AND kind = 'outcomes' LIMIT 1
+  ) IS NULL THEN 'time' END`;
 
 /** Records the retry among the steps of the jobs that have any (R40). */
 const markRetries = (jobs: string): string => `
@@ -111,12 +122,13 @@ export const REDRIVE = changeJobs('redrive', {
   where: `${IS_NOT_EMPTIED} AND NOT (job.state = 'cancelled' AND ${HAS_CLEAN_UP})`,
   change: `${markRetries('held')}
 plan AS MATERIALIZED (
-  SELECT held.id, held.turn, now, ${WAITS_UNTIL} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
+  SELECT held.id, held.turn, now, ${NEXT_WAIT} AS next_wait FROM held JOIN orchd.job ON ${IS_HELD}
 ),
 job AS (
-  UPDATE orchd.job SET state = CASE WHEN waits_until IS NULL THEN 'ready' ELSE 'delayed' END, run_at = coalesce(waits_until, now),
+  UPDATE orchd.job SET state = CASE WHEN next_wait IS NULL THEN 'ready' ELSE 'delayed' END,
+    run_at = CASE WHEN next_wait IS NULL THEN now ELSE ${RUN_AT} END,
     turn = plan.turn, finished_at = NULL, finished_since = NULL, settle = NULL,
-    waits_for = CASE WHEN waits_until IS NOT NULL THEN 'children' END, real_run_at = NULL, unique_key = NULL,
+    waits_for = nullif(next_wait, 'time'), real_run_at = NULL, unique_key = NULL,
     cancel_requested = false, starts = CASE WHEN ${OWES_CLEAN_UP} THEN starts ELSE 0 END, attempts = 0, requeues = 0, releases = 0
   FROM plan WHERE ${matches('job.id', 'plan.id')} RETURNING job.*
 ),

@@ -140,6 +140,8 @@ export const retire = script(
 local function cancel_waiting(job, fields)
   leave_queue(job)
   if job.mark then redis.call('HDEL', job.key, 'mark') end
+  -- The job has been made due, so a retry must not wait for its old run time (R28).
+  if (job.is == 'ready' or job.waits == 'group') and tonumber(job.due or now) > now then put(fields, 'due', NOW) end
   finish(job, fields, 'cancelled')
   commit(job, fields)
   job.is = 'cancelled'
@@ -269,10 +271,12 @@ function actions.redrive(job, fields, args)
   if job.clean and job.is == 'cancelled' then return 'cleaned_up' end
   revive(job, fields)
   mark_retry(job)
-  -- A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
-  local rest_ms = tonumber(job.due or now) - now
-  if not job.run and rest_ms > 0 and redis.call('EXISTS', composed_key('open', owner_of(job))) == 1 then
+  -- A job that has never started goes back to waiting, unless it was waiting for children that have finished since (R28).
+  local rest_ms = job.run and 0 or tonumber(job.due or now) - now
+  if rest_ms > 0 and redis.call('EXISTS', composed_key('open', owner_of(job))) == 1 then
     run_again(job, fields, rest_ms, 'children')
+  elseif rest_ms > 0 and redis.call('EXISTS', composed_key('outcomes', owner_of(job))) == 0 then
+    run_again(job, fields, rest_ms)
   else
     put(fields, 'due', NOW)
     make_due(job, fields)
