@@ -24,7 +24,7 @@ export class Comparison {
   constructor(
     private readonly before: Version,
     private readonly after: Version,
-    private readonly isKnown: (difference: Difference, scenario: Scenario) => boolean = () => false,
+    private readonly isKnown: (difference: Difference, scenario: Scenario, all: readonly Difference[]) => boolean = () => false,
   ) {}
 
   /** Resolves with a report for each kind of difference. The n-th scenario has the seed of the test run plus n. */
@@ -45,7 +45,7 @@ export class Comparison {
     const current = await this.#play(this.after, scenario, released);
     return released
       .flatMap(({ action, seen }, i) => compare(seen, current[i]!.seen).map((difference) => ({ action, ...difference })))
-      .filter((difference) => !this.isKnown(difference, scenario));
+      .filter((difference, _, all) => !this.isKnown(difference, scenario, all));
   }
 
   #play(version: Version, scenario: Scenario, released: readonly Observation[] = []): Promise<Observation[]> {

@@ -12,8 +12,8 @@ const PROGRAMS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 1
 
 describeWith([HISTORY], `this version, compared with ${LAST_RELEASE},`, () => {
   it('behaves the same for generated workflows and operator actions', async () => {
-    const comparison = new Comparison(...(await loadVersions()), (difference, scenario) =>
-      KNOWN_DIFFERENCES.some(({ covers }) => covers(difference, scenario)),
+    const comparison = new Comparison(...(await loadVersions()), (difference, scenario, all) =>
+      KNOWN_DIFFERENCES.some(({ covers }) => covers(difference, scenario, all)),
     );
     expect((await comparison.explore(PROGRAMS, generateScenario)).join('\n\n')).toBe('');
   });

@@ -175,7 +175,7 @@ export class Stage {
   async #runChild(job: Job, ctx: WorkflowContext): Promise<number> {
     const { mode, row } = job.payload as { mode: string; row: number };
     const { reports } = this.#recordOf(job);
-    // A bulk retry treats children with and without saved steps differently.
+    // The retry of a child with a saved step must not repeat that step.
     if (row === 1) await ctx.step('prepare', () => reports.push({ epoch: ctx.epoch, kind: 'succeeded', id: 'prepare' }));
     if (mode === 'broken' && this.#isDown) throw new Error('down');
     reports.push({ epoch: ctx.epoch, kind: 'succeeded' });

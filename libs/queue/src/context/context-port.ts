@@ -110,7 +110,7 @@ export interface DurableCalls {
   readSignal: { argument: { seq: number }; result: { text: string } };
   addChildren: { argument: ChildBatch; result: NoRoom | null };
   /** Keeps a bulk retry from repeating the failed children of this call, or of all calls so far (W4). */
-  actedOnChildren: { argument: { name?: string | null; coversAll?: boolean }; result: void };
+  actedOnChildren: { argument: { name?: string | null }; result: void };
   /** Whether the job has open children, and all of them have been retried. */
   hasRetriedChildren: { argument: object; result: boolean };
   /** A null `name` selects the children that the job was enqueued with. */

@@ -82,15 +82,13 @@ describe('A retry', () => {
   });
 });
 
-it.each([
-  [{}, 1],
-  [ONCE, 0],
-])('after the summary of a parent with the options %j, a bulk retry repeats %d children', async (options, count) => {
+it.each([{}, ONCE])('after a step of a parent with the options %j, only a forced bulk retry repeats its child', async (options) => {
   await w.start(async (ctx) => {
     for await (const { state } of await ctx.children('parts', [{ type: 'child' }])) await ctx.step('summary', () => state);
   }, options);
   await w.finish();
-  expect(await operator.bulk('retry', { type: 'child' })).toMatchObject({ count, skipped: 1 - count });
+  expect(await operator.bulk('retry', { type: 'child' })).toMatchObject({ count: 0, skippedBy: { parent_acted: 1 } });
+  expect(await operator.bulk('retry', { type: 'child' }, { force: true })).toMatchObject({ count: 1 });
 });
 
 describe('The stored error of a retried job', () => {

@@ -174,7 +174,7 @@ export class History {
   }
 
   #actedOn(name: string | null): Promise<void> {
-    return this.port.call('actedOnChildren', { name, coversAll: this.port.workflow.steps !== undefined });
+    return this.port.call('actedOnChildren', { name });
   }
 
   #lock({ kind, name }: Call, state: SavedAttempts, overtaken?: true): void {

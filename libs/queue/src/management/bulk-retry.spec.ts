@@ -7,7 +7,7 @@ import type { JobRequest } from '../job/job-request.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
 import { childId, idPrefix } from '../saved/child-ids.js';
-import { markChildrenActedOn } from '../saved/no-retry.js';
+import { actedOnKey, markChildrenActedOn } from '../saved/no-retry.js';
 import type { BulkFilter, BulkOptions } from './bulk-types.js';
 
 let storage: MemoryStorageAdapter;
@@ -124,7 +124,7 @@ describe('the children that a parent has acted on', () => {
     expect(await retry({ parent: 'order' })).toEqual({ ids: ['late'] });
   });
 
-  it('are skipped only if they have saved steps, if the parent lacks the option steps', async () => {
+  it('are skipped only if they have saved steps if the parent has stored with-steps, until it acts again', async () => {
     await queue.enqueue(tree('order', tree('plain'), tree('early'), tree('late')));
     const dieAfterStep = async (type: string) => {
       const child = await claim(type);
@@ -135,12 +135,13 @@ describe('the children that a parent has acted on', () => {
     await dieAfterStep('early');
     await queue.runNow('order');
     const order = await claim('order');
-    await markChildrenActedOn(storage, order, null, false);
+    await storage.save(order, 'orchd:acted-on:request', 'with-steps');
     await dieAfterStep('late');
     expect([await queue.whyNotRetry('plain'), await queue.whyNotRetry('late')]).toEqual([null, { reason: 'parent_acted' }]);
-    expect(await retry()).toEqual({ ids: ['plain'], parent_acted: 2 });
+    expect(await retry({}, { dryRun: true })).toEqual({ ids: ['plain'], parent_acted: 2 });
+    await markChildrenActedOn(storage, order, null);
     await storage.ack(order, null, { remove: true });
-    expect(await queue.whyNotRetry('early')).toEqual({ reason: 'parent_acted' });
+    expect(await retry()).toEqual({ ids: [], parent_acted: 3 });
   });
 
   it('are marked per call, again after a failure, and with one read after that', async () => {
@@ -172,7 +173,7 @@ describe('parentMovedOn', () => {
   it.each<[string, () => Promise<unknown>, number, string]>([
     ['is done', () => storage.ack(order), 2, '2 jobs'],
     ['is gone', () => storage.ack(order, null, { remove: true }), 2, '2 jobs'],
-    ['is still running after acting on one call', () => markChildrenActedOn(storage, order, 'ship', false), 1, '1 job'],
+    ['has stored with-steps for one call', () => storage.save(order, actedOnKey(order, idPrefix(order, 'ship')), 'with-steps'), 1, '1 job'],
   ])('counts the children of a parent that %s, and logs only the real retry', async (_, moveOn, parentMovedOn, jobs) => {
     await moveOn();
     for (const dryRun of [true, false]) {

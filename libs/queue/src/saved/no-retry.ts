@@ -10,7 +10,7 @@ import { firstSaved, savedValues, readSignals } from './saved-values.js';
 
 /** A clean-up saves this value before `onCancel` is called. */
 export const ACTED_ON_ALL = `${RESERVED_PREFIXES.actedOn}all`;
-/** The text of a parent's value if it applies only to the children that have saved steps. An empty text applies to all children. */
+/** A parent's value with this text, which 1.x stored, applies only to the children that have saved steps. An empty text applies to all. */
 const WITH_STEPS = 'with-steps';
 /** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */
 const NO_SIGNAL = ['already_finished', 'not_found', 'conflict', 'invalid_argument', 'forbidden'] as const;
@@ -32,25 +32,15 @@ export function copyKey({ id, finishedAt }: JobRecord): string {
  * Records that a running parent has acted on the failures among its children. It can be repeated, and then costs one read.
  *
  * @param name the name of a `ctx.children` call, null for the children that the job was enqueued with, or undefined for all that it has now
- * @param coversAll is false for a parent without the option `steps`, which has probably only reported the failures. A child with saved steps
- *   is marked anyway, because its retry would rely on steps that may have been undone.
  */
-export async function markChildrenActedOn(
-  storage: StorageAdapter,
-  parent: JobRecord,
-  name?: string | null,
-  coversAll = true,
-): Promise<void> {
+export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRecord, name?: string | null): Promise<void> {
   const prefix = typeof name === 'string' ? idPrefix(parent, name) : '';
   const key = name === undefined ? ACTED_ON_ALL : actedOnKey(parent, prefix);
-  const text = coversAll ? '' : WITH_STEPS;
-  const saved = await savedText(storage, parent, key);
-  if (saved === '' || saved === text) return;
-  const selects = async (id: string): Promise<boolean> =>
-    (name === undefined || actedOnKey(parent, id) === key) && covers(storage, text, id);
+  if ((await savedText(storage, parent, key)) === '') return;
+  const selects = (id: string): boolean => name === undefined || actedOnKey(parent, id) === key;
   await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, selects);
   // This value comes last, so that an interrupted call is repeated. It also covers the children that could not take the signal.
-  if (storage.capabilities.steps) await storage.save(parent, key, text);
+  if (storage.capabilities.steps) await storage.save(parent, key, '');
 }
 
 /** Marks a job, which must come from `get`, and its descendants that are not done. */
@@ -66,14 +56,13 @@ async function markChildren(
   { id }: JobRecord,
   fact: NoRetry,
   prefix: string,
-  selects: (id: string) => boolean | Promise<boolean>,
+  selects: (id: string) => boolean,
 ): Promise<void> {
   // In this order, a child that finishes between the two reads appears in both instead of in neither.
   for (const kind of ['open', 'outcomes'] as const) {
     for await (const page of savedValues(storage, id, { of: kind, prefix, brief: true })) {
-      const found = await Promise.all(
-        page.map(async ({ name, state }) => (state !== 'done' && (await selects(name)) ? getRelative(storage, name) : null)),
-      );
+      const selected = page.filter(({ name, state }) => state !== 'done' && selects(name));
+      const found = await Promise.all(selected.map(({ name }) => getRelative(storage, name)));
       // An unrelated job may have reused the id of a deleted child.
       const children = found.filter((child): child is JobRecord => child?.parent === id);
       await Promise.all(children.filter((child) => !child.children).map((child) => markTree(storage, child, fact)));
@@ -103,16 +92,13 @@ export function readActedOn(storage: StorageAdapter, job: JobRecord, parent: Job
 
 /** Resolves with what the text from `readActedOn` means for this child. */
 export async function actedOnFacts(storage: StorageAdapter, { id }: JobRecord, text: string | null): Promise<NoRetry[]> {
-  return text !== null && (await covers(storage, text, id)) ? [{ reason: 'parent_acted' }] : [];
+  if (text === null || (text === WITH_STEPS && (await savedText(storage, { id }, 'step')) === null)) return [];
+  return [{ reason: 'parent_acted' }];
 }
 
 /** The name of the parent's value for the call that created this child. */
 export function actedOnKey(parent: JobRecord, childId: string): string {
   return `${RESERVED_PREFIXES.actedOn}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
-}
-
-async function covers(storage: StorageAdapter, text: string, id: string): Promise<boolean> {
-  return text !== WITH_STEPS || (await savedText(storage, { id }, 'step')) !== null;
 }
 
 /** Resolves with null if the job has no value with this prefix. */

@@ -102,8 +102,7 @@ export class DurableCallHandler {
     waitForSignal: (delivery, request) => this.#waitForSignal(delivery, request),
     readSignal: (delivery, { seq }) => this.#readSignal(delivery, seq),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
-    actedOnChildren: (delivery, { name, coversAll }) =>
-      this.#retrying(delivery, () => markChildrenActedOn(this.storage, delivery.job, name, coversAll)),
+    actedOnChildren: (delivery, { name }) => this.#retrying(delivery, () => markChildrenActedOn(this.storage, delivery.job, name)),
     hasRetriedChildren: (delivery) => this.#retrying(delivery, () => this.children.hasRetried(delivery.job)),
     listChildren: (delivery, { name, cursor }) => this.#retrying(delivery, () => this.children.list(delivery.job, name, cursor)),
     readResult: async (delivery, { id }) => ({ text: await this.#retrying(delivery, () => this.children.result(delivery.job, id)) }),
