@@ -214,4 +214,18 @@ describeQueues(orchd, (place, kind) => {
   describe.each([0, ...byTier({ short, full: [10_000, 300_000] })])('with payloads of %i bytes, an action', (bytes) =>
     itKeepsTheLedger(place, 'x'.repeat(bytes)),
   );
+
+  it.each(['cancel', 'delete'] as const)('a bulk %s starts no job of a blocked group between its steps', async (action) => {
+    const { queue, started, block } = await openWithGroups(await place());
+    await block('acme', 600);
+    let position: BulkOptions = {};
+    for (let count = 0; count < 601;) {
+      const stop = new AbortController();
+      const step = await queue.bulk(action, { group: 'acme' }, { ...position, signal: stop.signal, onPage: () => stop.abort() });
+      count += step.count;
+      await queue.untilEmpty();
+      expect([started, step.nextCursor === null]).toEqual([[], count === 601]);
+      position = { cursor: step.nextCursor!, asOf: step.asOf };
+    }
+  });
 });

@@ -35,6 +35,18 @@ it('counts and acts in steps, and records them as one entry with its filter and 
   expect((await get<AuditDto>('/audit')).entries).toMatchObject([{ ...entry, count: 600 }]);
 });
 
+it('frees the slot of a blocked group in the last step', async () => {
+  const ids = Array.from({ length: 600 }, (_, i) => String(1000 + i).padEnd(128, 'x'));
+  await queue.enqueueMany(ids.map((id) => ({ id, type: 'sms', queue: 'sms', group: { key: 'acme', limit: 1 } })));
+  const storage = api.app.get(StorageAdapter);
+  const [holder] = await storage.claim({ queue: 'sms', limit: 1, owner: 'test', leaseMs: 60_000 });
+  await storage.nack(holder!, { code: 'failed', message: 'down' }, { retryInMs: 3_600_000 });
+  const path = '/bulk/cancel?group=acme&patience_ms=0';
+  const steps = [(await post(path)).body];
+  for (const step of steps) if (step.next_cursor) steps.push((await post(`${path}&as_of=${step.as_of}&cursor=${step.next_cursor}`)).body);
+  expect(steps.map((step) => step.ids)).toEqual([ids.slice(1, 500), ids.slice(500), [ids[0]]]);
+});
+
 it('cancels a single job only in the given states', async () => {
   await api.app.get(StorageAdapter).claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000 });
   expect(await post('/jobs/m1000/cancel?state=delayed,ready')).toMatchObject({ status: 409, body: { code: 'conflict' } });

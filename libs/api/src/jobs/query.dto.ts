@@ -171,7 +171,7 @@ export class BulkQueryDto extends JobFilterQueryDto {
   readonly as_of?: number;
 
   /** The `next_cursor` of the previous step. */
-  @Matches(/^[A-Za-z0-9_.:-]{0,146}$/)
+  @Matches(/^[A-Za-z0-9_.:~-]{0,400}$/)
   readonly cursor?: string;
 
   /** For `cancel`: also cancels the open descendants of each job. */

@@ -52,6 +52,8 @@ export interface ActionRules {
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Whether a job must be changed after the rest of its page. `isRelative` is true if `first` has yielded the job. */
   readonly goesLast?: (job: JobRecord, isRelative: boolean, context: ActionContext) => boolean;
+  /** Whether the change frees a job's slot. A holder that blocks jobs of later pages then waits for the last page. */
+  readonly freesSlots?: true;
   /** Whether a job can leave the chosen states between the check in `apply` and its change. */
   readonly isRacy?: (context: ActionContext) => boolean;
   /** Resolves with false if the job was not changed. */
@@ -98,6 +100,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     },
     first: parents,
     goesLast: blocksGroup,
+    freesSlots: true,
     isRacy: ({ host, states }) => states.length < UNFINISHED.length && !host.storage.capabilities.checksStates,
     apply: ({ id }, { host, states, children = false, force }) =>
       // If every unfinished state is chosen, the check would only cost a read.
@@ -108,6 +111,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     skipReason: (job, context) => whyStillNeeded(job, context, () => true),
     first: parents,
     goesLast: blocksGroup,
+    freesSlots: true,
     apply: (job, { host, states }) => host.delete(job, states),
   },
 };
@@ -121,11 +125,12 @@ async function* parents(jobs: readonly JobRecord[], context: PageContext): Async
   yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.ancestry.parentOf(job)));
 }
 
-/** In a group with a limit of 1, a delayed job can hold the slot. Its loss would start the next job before the action has reached it. */
+/** A running job holds a slot, and so can a delayed one if the limit is 1. Its loss would start the next job before the action has reached it. */
 function blocksGroup({ state, group, waitsFor }: JobRecord, isParent: boolean, { children, states }: ActionContext): boolean {
   // With `children`, the rest of the page waits for its running jobs to stop, and this job could become due meanwhile.
   if (children && states.includes('active')) return false;
   if (isParent && waitsFor === 'children') return false;
+  if (state === 'active') return group !== undefined && !isParent;
   return state === 'delayed' && group?.limit === 1 && waitsFor !== 'group';
 }
 

@@ -32,7 +32,7 @@ export interface BulkOptions {
    * With the filter `olderThanMs: 0`, it also ignores jobs that have finished since.
    */
   readonly asOf?: number;
-  /** Continues a stopped action from its `nextCursor`. It requires the `asOf` of the same report. */
+  /** Continues a stopped action from its `nextCursor`, which is opaque. It requires the `asOf` of the same report. */
   readonly cursor?: string;
   /** Stops the action after the current page. The call then resolves with a report whose `nextCursor` is not null. */
   readonly signal?: AbortSignal;
@@ -74,7 +74,7 @@ export interface BulkOptions {
  * - `scheduled_run`: it is an unstarted run of a declared schedule, and `keepScheduled` is set.
  * - `changed`: it was changed or deleted while the action was running.
  *
- * `parent_acted` applies only if the parent has the option `steps` or has run `onCancel`, or if the child has saved a step. A bulk retry
+ * A parent has continued once it has started a step or a wait after reading the failure, or has saved the step that read it. A bulk retry
  * keeps skipping a dead job after its copy or parent has been deleted, but not a cancelled job.
  */
 export type SkipReason =

@@ -15,9 +15,11 @@ import { checkGivenDuration } from '../mistakes/durations.js';
 import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
+import { BulkPosition } from './bulk-position.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport, type SkipReason } from './bulk-types.js';
 import { addWarning, logWarnings, type BulkWarning, type BulkWarnings } from './bulk-warnings.js';
 import { checkChoices, matchesFilter, splitFilter, type SplitFilter } from './job-filter.js';
+import { blockingHolders, mayHaveHeldSlot } from './slot-holders.js';
 
 /** `SkipReason` cannot get another value, because that would break exhaustive switches. */
 type Skip = SkipReason | 'missing_key';
@@ -130,21 +132,27 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
   // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
   const failed = (error: unknown, isUncertain = false): unknown =>
     isUncertain || (report.count > 0 && !dryRun) ? new BulkActionError(report, error) : error;
+  const position = new BulkPosition(cursor);
   while (report.nextCursor !== null && !signal?.aborted) {
-    const after = report.nextCursor;
-    const { jobs, nextCursor } = await context.host.storage.list({ ...query, cursor: after || undefined }).catch((error: unknown) => {
+    const next = position.next(limit - report.count);
+    const { jobs, nextCursor } = await context.host.storage.list({ ...query, cursor: next.cursor || undefined }).catch((error: unknown) => {
       throw failed(error);
     });
-    const page = new BulkPage(plan, limit - report.count);
-    await page.run(jobs, dryRun);
+    const { lastHolder } = next;
+    const page = new BulkPage(plan, next.limit, lastHolder === undefined && nextCursor !== null);
+    await page.run(lastHolder === undefined ? jobs : jobs.filter((job) => job.id <= lastHolder && mayHaveHeldSlot(job)), dryRun);
     report.count += page.ids.length;
     page.addWarningsTo(report);
     onPage?.(page.ids);
     if (page.failure) throw failed(page.failure.error, page.failure.isUncertain);
-    report.skipped += page.skipped.length;
+    // A return to the holders also lists jobs that have already been counted as skipped.
+    const skipped = lastHolder === undefined ? page.skipped : [];
+    report.skipped += skipped.length;
     // The counts are replaced, because earlier progress reports still refer to them.
-    for (const reason of page.skipped) report.skippedBy = { ...report.skippedBy, [reason]: (report.skippedBy?.[reason] ?? 0) + 1 };
-    Object.assign(report, report.count === limit ? { nextCursor: null, cursorAtLimit: page.lastId ?? after } : { nextCursor });
+    for (const reason of skipped) report.skippedBy = { ...report.skippedBy, [reason]: (report.skippedBy?.[reason] ?? 0) + 1 };
+    position.advance(next, page.isFull ? (page.lastId ?? next.cursor) : nextCursor, page.passed);
+    report.nextCursor = report.count === limit ? null : position.cursor;
+    if (report.count === limit && position.cursor !== null) report.cursorAtLimit = position.cursor;
     onProgress?.({ ...report });
     await nextTurn();
   }
@@ -161,6 +169,8 @@ interface BulkPlan extends SplitFilter {
 class BulkPage {
   /** The jobs that were changed, or would be changed in a dry run. */
   readonly ids: string[] = [];
+  /** The holders of slots that were left for after the last page. They already count toward the limit. */
+  readonly passed: string[] = [];
   /** Has one reason for each of the page's own jobs that matches the filter and was left unchanged. */
   skipped: readonly Skip[] = [];
   /** The last of the page's own jobs that has been dealt with, if the limit has stopped the page. */
@@ -170,13 +180,18 @@ class BulkPage {
   readonly #visited = new Set<string>();
   /** The visited jobs that go last. They already count toward the limit. */
   readonly #postponed: JobRecord[] = [];
+  #blocking = new Set<JobRecord>();
   readonly #reasons = new Map<string, Skip>();
   readonly #warnings = new Map<string, BulkWarning>();
 
-  /** @param limit how many jobs may be changed */
+  /**
+   * @param limit how many jobs may be changed
+   * @param hasLaterPages whether the action has yet to reach other jobs
+   */
   constructor(
     private readonly plan: BulkPlan,
     private readonly limit: number,
+    private readonly hasLaterPages: boolean,
   ) {
     this.#context = { ...plan.context, selects: (job) => this.#selects(job), ancestry: new Ancestry(plan.context.host.storage) };
   }
@@ -190,7 +205,7 @@ class BulkPage {
       else await this.#changeAll(selected);
       const changed = new Set(this.ids);
       const unreached = selected.filter(({ id }) => !(dryRun ? changed : this.#visited).has(id));
-      const notSkipped = new Set([...changed, ...unreached.map(({ id }) => id)]);
+      const notSkipped = new Set([...changed, ...this.passed, ...unreached.map(({ id }) => id)]);
       this.skipped = matching.filter(({ id }) => !notSkipped.has(id)).map(({ id }) => this.#reasons.get(id) ?? 'changed');
       this.lastId = selected[unreached.length === 0 ? selected.length - 1 : selected.indexOf(unreached[0]!) - 1]?.id;
     } catch (error) {
@@ -206,7 +221,13 @@ class BulkPage {
     }
   }
 
+  get isFull(): boolean {
+    return this.#room === 0;
+  }
+
   async #changeAll(selected: readonly JobRecord[]): Promise<void> {
+    if (this.plan.rules.freesSlots && this.hasLaterPages)
+      this.#blocking = new Set(await blockingHolders(this.#context.host.storage, selected));
     // A postponed job that is skipped leaves room under the limit for another round.
     while (!this.#isStopped) {
       await this.#change(selected, selected, false);
@@ -228,7 +249,8 @@ class BulkPage {
       const next: JobRecord[] = [];
       for (const job of rest.splice(0, this.#room)) {
         this.#visited.add(job.id);
-        (rules.goesLast?.(job, areRelatives, this.#context) ? this.#postponed : next).push(job);
+        if (!areRelatives && this.#blocking.has(job)) this.passed.push(job.id);
+        else (rules.goesLast?.(job, areRelatives, this.#context) ? this.#postponed : next).push(job);
       }
       await this.#apply(next);
     }
@@ -242,11 +264,11 @@ class BulkPage {
   }
 
   get #room(): number {
-    return this.limit - this.ids.length - this.#postponed.length;
+    return this.limit - this.ids.length - this.#postponed.length - this.passed.length;
   }
 
   get #isStopped(): boolean {
-    return this.failure !== undefined || this.#room === 0;
+    return this.failure !== undefined || this.isFull;
   }
 
   async #select(jobs: readonly JobRecord[]): Promise<JobRecord[]> {
