@@ -15,7 +15,6 @@ export interface SandboxPoolSettings {
   readonly limit: () => number;
   /** The cores available to `cpuBound` handlers. Threads and processes share this object. */
   readonly cores: { free: number };
-  /** Applies to handlers that set none. If it is null, their event loops send the heartbeats. */
   readonly clock: Clock;
   readonly log: Log;
   readonly failures: LoadFailures;
