@@ -118,12 +118,19 @@ export class EnqueueChain {
           throw new InvalidArgumentError(field, problem);
         }
         problem = null;
-        return next(changed);
+        return next(changed.map((request, i) => withMarksOf(requests[i]!, request)));
       });
       await lastValue(returned);
       if (problem !== null) throw new InvalidArgumentError(field, problem);
     };
   }
+}
+
+/** orchd marks some requests with symbols, such as the run of a schedule. Middleware that clones or rebuilds a request drops them. */
+function withMarksOf(original: JobRequest, changed: JobRequest): JobRequest {
+  const lost = Object.getOwnPropertySymbols(original).filter((key) => !(key in changed));
+  if (lost.length === 0) return changed;
+  return { ...changed, ...Object.fromEntries(lost.map((key) => [key, Reflect.get(original, key) as unknown])) };
 }
 
 function isSameShape(changed: unknown, requests: Requests): boolean {

@@ -55,6 +55,13 @@ describe('enqueue middleware', () => {
     ]);
   });
 
+  it('keeps the group of a skipping schedule if it clones the requests', async () => {
+    await startWith((requests, _ctx, next) => next(structuredClone(requests)));
+    await queue.schedules.put('nightly', { type: 'job', cron: '0 3 * * *', overlap: 'skip' });
+    const { id } = await queue.schedules.run('nightly');
+    expect(await queue.get(id)).toMatchObject({ group: { key: 'schedule:nightly', limit: 1 } });
+  });
+
   it('sees single jobs, batches, nested children, the children of a handler and schedules', async () => {
     const calls: string[] = [];
     const testing = (
