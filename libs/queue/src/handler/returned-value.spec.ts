@@ -44,7 +44,6 @@ describe('an inline handler', () => {
       ['a list of promises', () => [1, Promise.resolve(2), [Promise.resolve(3)]], { state: 'done', result: [1, 2, [3]] }],
       ['a list of Observables', () => [defer(() => of(1))], { state: 'done', result: [1] }],
       ['a list with a rejection', () => [Promise.resolve(1), Promise.reject(new Error('down'))], failed('down')],
-      ['a list with a promise of an error', () => [Promise.resolve(new Error('down'))], failed('down')],
       [
         'a generator',
         function* () {
@@ -80,6 +79,7 @@ describe('an inline handler', () => {
   it.each<[string, unknown]>([
     ['a response below 400', response(399)],
     ['the errors that it has collected', ['sent', new Error('550')]],
+    ['promises of the errors that it has caught', [Promise.resolve('sent'), Promise.resolve(new Error('550'))]],
     ['the outcomes of allSettled', [{ status: 'rejected', reason: new Error('550') }]],
     ['a list that contains itself', cyclic],
     ['a list with an item that cannot be read', [strict]],

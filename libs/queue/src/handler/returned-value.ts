@@ -34,17 +34,20 @@ export function isError(value: unknown): value is Error {
   return isNativeError(value) || value instanceof Error;
 }
 
-/** Fails only when every item has settled, because the next attempt must not overlap with this one. */
+/**
+ * Fails only when every item has settled, because the next attempt must not overlap with this one. An `Error` in a list is a result, because
+ * the handler has caught it so that the other items are not repeated.
+ */
 async function resultsOf(list: readonly unknown[], scope: SignalScope, levels: number): Promise<unknown[]> {
-  const results = Array.from(list, async (item) => resultOf(item, scope, levels));
+  const results = Array.from(list, async (item) => {
+    const value: unknown = await lastValue(item, scope);
+    return isError(value) ? value : resultOf(value, scope, levels);
+  });
   await Promise.allSettled(results);
   return Promise.all(results);
 }
 
-/**
- * Whether the value is work that is still to be done or has failed. An `Error` in a list of finished results does not count, because the
- * handler has caught it so that the other items are not repeated.
- */
+/** Whether the value is work that is still to be done or has failed. */
 function isUnfinished(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
   try {
