@@ -64,7 +64,9 @@ describe.each(CAUSES)('a caller with %s', (cause) => {
   it('lists placeholders, or rejects if it has no keys', async () => {
     await jobIn('fails', 'dead');
     const shown = { error: { message: PLACEHOLDER } };
-    expect((await blind.list({ brief: true })).jobs).toMatchObject([shown]);
+    const { jobs } = await blind.list({ brief: true });
+    expect(jobs).toMatchObject([{ ...shown, payload: null }]);
+    expect(await blind.get(jobs[0]!.id, { brief: true })).toEqual(jobs[0]);
     if (cause === 'no keys') await expect(blind.list()).rejects.toMatchObject(NAMES_THE_SETTING);
     else expect((await blind.list()).jobs).toMatchObject([{ ...shown, payload: PLACEHOLDER }]);
   });

@@ -27,7 +27,7 @@ import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
-import { toJob, type Job, type JobList } from './job/job.js';
+import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { assertReadable, readDespite, shown } from './job/unreadable.js';
 import { withFailure } from './saved/final-failure.js';
 import type { NoRetry } from './saved/no-retry.js';
@@ -228,15 +228,19 @@ export class QueueService {
   }
 
   /**
-   * Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report.
+   * Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report. With
+   * `brief: true`, the payload and the result are null, as in {@link list}.
    */
-  async get<P = unknown, R = unknown>(id: string, options?: TypeOption<P, R> | number): Promise<Job<P, R> | null> {
+  async get<P = unknown, R = unknown>(
+    id: string,
+    options?: (TypeOption<P, R> & Pick<ListQuery, 'brief'>) | number,
+  ): Promise<Job<P, R> | null> {
     // `ids.map` passes an index as the second argument.
-    const type = typeof options === 'number' ? undefined : options?.type;
-    if (typeof options === 'object') checkOptionNames('get', options, ['type']);
+    const { type, brief } = (typeof options === 'object' && options) || {};
+    if (typeof options === 'object') checkOptionNames('get', options, ['type', 'brief']);
     const record = await this.storage.get(id);
-    if (record) assertReadable(record);
-    let job = checkedType(record && toJob<P, R>(await shown(this.storage, record)), type);
+    if (record && !brief) assertReadable(record);
+    let job = checkedType(record && ((brief ? toBriefJob : toJob)(await shown(this.storage, record)) as Job<P, R>), type);
     if (job?.cleanUp) job = await withFailure(this.storage, job);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
     return job && progress ? { ...job, progress: { ...progress } } : job;
