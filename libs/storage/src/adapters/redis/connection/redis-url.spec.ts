@@ -8,7 +8,6 @@ describe('parseRedisUrl', () => {
     ['redis://10.0.0.1:7000/', { ...PLAIN, seeds: [{ host: '10.0.0.1', port: 7000 }] }],
     ['rediss://h:1/3', { ...PLAIN, tls: true, db: 3, seeds: [{ host: 'h', port: 1 }] }],
     ['valkeys://h:1?sslmode=no-verify', { ...PLAIN, tls: true, skipsVerification: true, seeds: [{ host: 'h', port: 1 }] }],
-    ['valkey://h:1?sslmode=no-verify', { ...PLAIN, warnings: [expect.stringContaining('use rediss://')], seeds: [{ host: 'h', port: 1 }] }],
     ['redis://[::1]:7000', { ...PLAIN, seeds: [{ host: '::1', port: 7000 }] }],
     ['redis://:p%40ss@h', { ...PLAIN, password: 'p@ss', seeds: [{ host: 'h', port: 6379 }] }],
     ['redis://me:a:b@h', { ...PLAIN, username: 'me', password: 'a:b', seeds: [{ host: 'h', port: 6379 }] }],
@@ -80,6 +79,14 @@ describe('parseRedisUrl', () => {
   it.each(['family', 'db', 'tls'])('rejects an invalid value of the parameter %s', (name) => {
     expect(() => parseRedisUrl(`redis://h?${name}=x`)).toThrow(`redisUrl: the query parameter ${name} must be`);
   });
+
+  it.each(['no-verify', 'require', 'verify-full'])(
+    'rejects sslmode=%s without TLS, which would send the password in plain text',
+    (mode) => {
+      expect(() => parseRedisUrl(`redis://:s3cret@h?sslmode=${mode}`)).toThrow('redisUrl: has sslmode, but no TLS: use rediss://');
+      expect(parseRedisUrl(`redis://h?sslmode=${mode}&tls=true`).tls).toBe(true);
+    },
+  );
 
   it('rejects Sentinels without the name of their master', () => {
     expect(() => parseRedisUrl('redis+sentinel://h')).toThrow(expect.objectContaining({ field: 'redisUrl' }));

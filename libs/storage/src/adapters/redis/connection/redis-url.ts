@@ -121,7 +121,8 @@ function applyQuery(given: Readonly<Access>, query: string, hasSentinels: boolea
   const options: QueryOptions = {};
   const warnings: string[] = [];
   let skipsVerification = false;
-  for (const [name, value] of new URLSearchParams(query)) {
+  const parameters = new URLSearchParams(query);
+  for (const [name, value] of parameters) {
     const warn = (reason: string): void => {
       warnings.push(`The parameter ${/^\w{1,40}$/.test(name) ? name : 'with an invalid name'} in the Redis URL has no effect${reason}`);
     };
@@ -141,8 +142,8 @@ function applyQuery(given: Readonly<Access>, query: string, hasSentinels: boolea
     else if (name === 'noDelay') options.noDelay = isOn(name, value);
     else warn(name === 'keyPrefix' ? PREFIX_ADVICE : ' on orchd');
   }
-  if (skipsVerification && !access.tls) warnings.push('The parameter sslmode in the Redis URL has no effect: use rediss:// for TLS');
-  return { ...access, ...(skipsVerification && access.tls && { skipsVerification }), db: access.db ?? 0, options, warnings };
+  if (!access.tls && (parameters.get('sslmode') ?? 'disable') !== 'disable') throw invalidUrl('has sslmode, but no TLS: use rediss://');
+  return { ...access, ...(skipsVerification && { skipsVerification }), db: access.db ?? 0, options, warnings };
 }
 
 function integer(name: string, value: string): number {
