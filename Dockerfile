@@ -32,6 +32,7 @@ RUN ln -s /orchd/dist/service/main.js /usr/local/bin/orchd
 RUN install -d -o node -g node -m 0700 /data && install -d /handlers
 # A numeric user lets Kubernetes verify that the container does not run as root.
 USER 1000:1000
+# On this address, the service starts only with ORCHD_API_TOKEN or ORCHD_OPEN_HOSTS (docs/operations/access.md).
 ENV ORCHD_HOST=0.0.0.0 ORCHD_PORT=8080 ORCHD_DATA_DIR=/data ORCHD_HANDLERS=/handlers
 VOLUME /data
 EXPOSE 8080

@@ -7,6 +7,7 @@
 #
 # The three stacks publish the same port, so only one can run at a time. Each keeps its jobs in its own volume, which `down -v` deletes.
 # The published port is reachable only from this machine. If ORCHD_API_TOKEN is set, requests must include that token.
+# ORCHD_OPEN_HOSTS lets the services start without a token. Before you publish the port to a network, remove it and set a token.
 # To encrypt stored data, set ORCHD_ENCRYPTION_KEYS in .env, and uncomment it below (docs/guides/encryption.md).
 
 x-orchd: &orchd
@@ -29,6 +30,7 @@ x-on-redis: &on-redis
     ORCHD_STORAGE: redis
     ORCHD_REDIS_URL: redis://redis:6379
     ORCHD_API_TOKEN:
+    ORCHD_OPEN_HOSTS: orchd-1,orchd-2
     # ORCHD_ENCRYPTION_KEYS: ${ORCHD_ENCRYPTION_KEYS:?}
   depends_on:
     redis: { condition: service_healthy }
@@ -87,6 +89,7 @@ services:
     environment:
       ORCHD_STORAGE: wal
       ORCHD_API_TOKEN:
+      ORCHD_OPEN_HOSTS: wal
       # ORCHD_ENCRYPTION_KEYS: ${ORCHD_ENCRYPTION_KEYS:?}
     ports: ['127.0.0.1:${ORCHD_PUBLISHED_PORT:-8080}:8080']
     volumes: [*handlers, 'wal-data:/data']
@@ -100,6 +103,7 @@ services:
       ORCHD_STORAGE: postgres
       ORCHD_POSTGRES_URL: postgres://orchd@postgres
       ORCHD_API_TOKEN:
+      ORCHD_OPEN_HOSTS: orchd-postgres
       # ORCHD_ENCRYPTION_KEYS: ${ORCHD_ENCRYPTION_KEYS:?}
     depends_on:
       postgres: { condition: service_healthy }

@@ -27,7 +27,11 @@ process.on('exit', deleteData).once('SIGHUP', () => {
 });
 
 const { queue, largeOrderId, repairCarrier } = await openShop((options) => createQueue({ ...options, storage: 'wal', dataDir }));
-const api = await createHandler(queue, { identify: () => ({ name: 'demo', scopes: ['read', 'enqueue', 'operate'] }) });
+const visitor = { name: 'demo', scopes: ['read', 'enqueue', 'operate'] };
+// There is no login, so a website that has pointed its own name at this machine must be rejected.
+const api = await createHandler(queue, {
+  identify: ({ headers }) => (/^(127\.0\.0\.1|localhost)(:|$)/.test(headers.host) ? visitor : null),
+});
 const server = createServer(api.node).listen(0, '127.0.0.1');
 await once(server, 'listening');
 const dashboard = `http://127.0.0.1:${server.address().port}/dashboard`;

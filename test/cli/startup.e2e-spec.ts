@@ -69,7 +69,7 @@ describe('invalid settings', () => {
 
   it('include a host address that this machine does not have, and no data directory is created', async () => {
     const parent = orchd.folder();
-    const service = orchd.launch({ flags: ['--host', '203.0.113.1'], dataDir: join(parent, 'a/b') });
+    const service = orchd.launch({ flags: ['--host', '203.0.113.1', '--open-hosts', '*'], dataDir: join(parent, 'a/b') });
     expect(await expectRefusal(service, 78)).toEqual([expect.stringContaining('203.0.113.1')]);
     expect(readdirSync(parent)).toEqual([]);
   });

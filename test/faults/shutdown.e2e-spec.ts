@@ -160,10 +160,10 @@ describe('shutdown', () => {
     const service = await orchd.start();
     const idle = await RawSocket.open(service.port);
     const kept = await RawSocket.open(service.port);
-    kept.send('GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
+    kept.send('GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n');
     await kept.responses(1);
     const upload = await RawSocket.open(service.port);
-    upload.send('POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{"work_ms":1');
+    upload.send('POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{"work_ms":1');
     // Once the server has answered a later request, it has read these headers.
     await service.call('GET', '/healthz');
     expect(await service.stop()).toEqual(STOPPED);

@@ -22,7 +22,7 @@ function expectError(answer: string, status: number, code: string): void {
 }
 
 const JOB = '{"work_ms":1}';
-const POST = `POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${JOB.length}\r\n\r\n${JOB}`;
+const POST = `POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${JOB.length}\r\n\r\n${JOB}`;
 
 describe('input that is not HTTP', () => {
   it.each([
@@ -30,13 +30,13 @@ describe('input that is not HTTP', () => {
     'GET /jobs HTTP/9.9\r\n\r\n',
     'GET  HTTP/1.1\r\n\r\n',
     '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03',
-    'POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n',
+    'POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\n',
   ])('gets 400 and a closed connection: %j', async (bytes) => {
     expectError(await said(bytes), 400, 'malformed_request');
   });
 
   it('gets 400 if it would smuggle a second request', async () => {
-    const both = 'POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n';
+    const both = 'POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n';
     expectError(await said(both), 400, 'malformed_request');
   });
 });
@@ -44,7 +44,7 @@ describe('input that is not HTTP', () => {
 describe('a request that violates HTTP', () => {
   it.each([
     ['a request without Host', 'GET /stats HTTP/1.1\r\nConnection: close\r\n\r\n', 400, 'malformed_request'],
-    ['an unknown expectation', 'GET /stats HTTP/1.1\r\nHost: x\r\nExpect: 200-ok\r\n\r\n', 417, 'expectation_failed'],
+    ['an unknown expectation', 'GET /stats HTTP/1.1\r\nHost: localhost\r\nExpect: 200-ok\r\n\r\n', 417, 'expectation_failed'],
   ])('%s is rejected in the standard error format', async (_what, bytes, status, code) => {
     const answer = await said(bytes);
     expect(answer).toMatch(new RegExp(`^HTTP/1\\.1 ${status} `));
@@ -62,9 +62,9 @@ describe('many header fields', () => {
 
 describe('header fields and URLs larger than 16 KiB', () => {
   it.each([
-    ['a field', `GET /stats HTTP/1.1\r\nHost: x\r\nX-Long: ${'a'.repeat(20_000)}\r\n\r\n`],
-    ['many fields', `GET /stats HTTP/1.1\r\nHost: x\r\n${'X-Many: a\r\n'.repeat(3000)}\r\n`],
-    ['a URL', `GET /jobs/${'a'.repeat(20_000)} HTTP/1.1\r\nHost: x\r\n\r\n`],
+    ['a field', `GET /stats HTTP/1.1\r\nHost: localhost\r\nX-Long: ${'a'.repeat(20_000)}\r\n\r\n`],
+    ['many fields', `GET /stats HTTP/1.1\r\nHost: localhost\r\n${'X-Many: a\r\n'.repeat(3000)}\r\n`],
+    ['a URL', `GET /jobs/${'a'.repeat(20_000)} HTTP/1.1\r\nHost: localhost\r\n\r\n`],
   ])('%s: 431 and a closed connection', async (_what, bytes) => {
     expectError(await said(bytes), 431, 'headers_too_large');
   });
@@ -73,7 +73,7 @@ describe('header fields and URLs larger than 16 KiB', () => {
 describe('a connection', () => {
   it('can carry pipelined requests, which are answered in order', async () => {
     const socket = await RawSocket.open(service.port);
-    socket.send(`${POST}GET /nope HTTP/1.1\r\nHost: x\r\n\r\n${POST}`);
+    socket.send(`${POST}GET /nope HTTP/1.1\r\nHost: localhost\r\n\r\n${POST}`);
     const answers = await socket.responses(3);
     expect([...answers.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => status)).toEqual(['201', '404', '201']);
     socket.destroy();
@@ -89,7 +89,7 @@ describe('a connection', () => {
   it('can send many requests at once, and gets all responses in order', async () => {
     const socket = await RawSocket.open(service.port);
     const count = 100;
-    for (let n = 0; n < count; n++) socket.send(`GET /jobs/none-${n} HTTP/1.1\r\nHost: x\r\n\r\n${POST}`);
+    for (let n = 0; n < count; n++) socket.send(`GET /jobs/none-${n} HTTP/1.1\r\nHost: localhost\r\n\r\n${POST}`);
     const answers = await socket.responses(2 * count);
     expect([...answers.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => status)).toEqual(Array(count).fill(['404', '201']).flat());
     socket.destroy();
@@ -118,7 +118,7 @@ describe('clients that trickle their bytes', () => {
   it('are disconnected, while other clients are still served', async () => {
     const sockets = await Promise.all(Array.from({ length: 100 }, () => RawSocket.open(service.port)));
     const [silent, headers, bodies] = [sockets.slice(0, 10), sockets.slice(10, 55), sockets.slice(55)];
-    for (const socket of headers) socket.send('POST /jobs HTTP/1.1\r\nHost: x\r\n');
+    for (const socket of headers) socket.send('POST /jobs HTTP/1.1\r\nHost: localhost\r\n');
     for (const socket of bodies) socket.send(POST.replace(/Content-Length: \d+/, 'Content-Length: 1000'));
     const trickle = setInterval(() => {
       for (const socket of headers) socket.send('X-A: b\r\n');

@@ -15,7 +15,7 @@ async function upload(port: number, path: string): Promise<{ received: string; s
   let received = '';
   socket.on('data', (text: string) => (received += text)).on('error', () => undefined);
   await once(socket, 'connect');
-  socket.write(`POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n`);
+  socket.write(`POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n`);
   const chunk = Buffer.from(`${(MIB / 4).toString(16)}\r\n${'x'.repeat(MIB / 4)}\r\n`);
   let sentMib = 0;
   for (; sentMib < UPLOAD_MIB && received === '' && !socket.destroyed; sentMib += 1 / 4) {
@@ -56,7 +56,7 @@ describe('an upload that is still in progress when shutdown starts', () => {
     const body = '{"id":"late","work_ms":1}';
     const socket = await RawSocket.open(service.port);
     socket.send(
-      `POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body.slice(0, 9)}`,
+      `POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body.slice(0, 9)}`,
     );
     await service.call('GET', '/healthz');
 

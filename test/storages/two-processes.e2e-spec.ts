@@ -117,7 +117,12 @@ describeWith(CONTAINERS, 'a second process in another container', () => {
     const before = digests(dataDir);
     const mountedAt = orchd.folder();
     const wrapper = container(dataDir, mountedAt, '--net');
-    const second = orchd.launch({ dataDir: mountedAt, wrapper, nodeFlags, flags: ['--lock-wait', '0', '--host', '0.0.0.0'] });
+    const second = orchd.launch({
+      dataDir: mountedAt,
+      wrapper,
+      nodeFlags,
+      flags: ['--lock-wait', '0', '--host', '0.0.0.0', '--open-hosts', '*'],
+    });
     await expectOccupied(second, new RegExp(`pid ${service.pid} on ${hostname()}`));
     expect(digests(dataDir)).toEqual(before);
     service.signal('SIGCONT');

@@ -13,6 +13,8 @@ const queue = await createQueue({ dataDir: DATA_DIR, shareDataDir: true });
 const admin = await createHandler(queue, { path: '/admin/jobs', identify: () => user });
 
 const app = express();
+// There is no login, so a website that has pointed its own name at this machine must be rejected.
+app.use(({ hostname }, response, next) => (['127.0.0.1', 'localhost'].includes(hostname) ? next() : response.sendStatus(403)));
 app.use('/admin/jobs', admin.node);
 app.use(express.json(), express.static(fileURLToPath(new URL('../public', import.meta.url))));
 

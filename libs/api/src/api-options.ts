@@ -74,7 +74,7 @@ export interface OrchdApiAsyncOptions
 }
 
 export const ROUTE_OPTIONS = ['path', 'takesJobs', 'decorators', 'swagger', 'guards', 'imports', 'isAccessChecked'];
-const OPTION_NAMES = [...ROUTE_OPTIONS, 'payloads', 'redact', 'remoteWorkers', 'token', 'tokens', 'identify'];
+export const OPTION_NAMES = [...ROUTE_OPTIONS, 'payloads', 'redact', 'remoteWorkers', 'token', 'tokens', 'identify'];
 
 export function isAccessChecked(options: OrchdApiOptions): boolean {
   return 'isAccessChecked' in options && options.isAccessChecked;
@@ -106,7 +106,6 @@ export function assertAccessControl(options: OrchdApiOptions): void {
 
 export function ignoredOptions(options: OrchdApiOptions): string[] {
   const reasonFor = (name: string): string | null => {
-    if (!OPTION_NAMES.includes(name)) return 'there is no such option';
     if (name === 'imports' && !('guards' in options)) return '`guards` is not set';
     if (isAccessChecked(options)) return name === 'token' || name === 'guards' ? '`isAccessChecked` is set' : null;
     return name === 'payloads' && options.takesJobs === false ? '`takesJobs` is false' : null;

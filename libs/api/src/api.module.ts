@@ -3,10 +3,11 @@ import { RouterModule } from '@nestjs/core';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
 import { RemoteWorkers } from '@orchd/queue/internal';
 import { InvalidArgumentError, StorageAdapter } from '@orchd/storage/core';
+import { checkOptionNames } from '@orchd/storage/internal';
 import { AccessController, AuditController } from './access/access.controller.js';
 import { AuditTrail } from './access/audit-trail.js';
 import { assertRedactPaths, Redaction } from './access/redaction.js';
-import { API_GUARDS, API_OPTIONS, assertAccessControl, ignoredOptions, ROUTE_OPTIONS } from './api-options.js';
+import { API_GUARDS, API_OPTIONS, assertAccessControl, ignoredOptions, OPTION_NAMES, ROUTE_OPTIONS } from './api-options.js';
 import type { OrchdApiAsyncOptions, OrchdApiFactoryOptions, OrchdApiOptions } from './api-options.js';
 import { FiguresController } from './fleet/figures.controller.js';
 import { FleetController } from './fleet/fleet.controller.js';
@@ -59,7 +60,7 @@ export class OrchdApiModule {
   /**
    * Configures the module. It logs a warning for each option that has no effect.
    *
-   * @throws `InvalidArgumentError` if no option controls access, or if a token or a `redact` path is invalid.
+   * @throws `InvalidArgumentError` if no option controls access, if an option is unknown, or if a token or a `redact` path is invalid.
    */
   static forRoot(options: OrchdApiOptions): DynamicModule {
     const imports = 'guards' in options ? options.imports : [];
@@ -94,6 +95,7 @@ function createRemoteWorkers(
 }
 
 function checked(options: OrchdApiOptions): OrchdApiOptions {
+  checkOptionNames('OrchdApiModule', options, OPTION_NAMES);
   assertAccessControl(options);
   assertRedactPaths(options.redact ?? []);
   for (const warning of ignoredOptions(options)) new Logger(OrchdApiModule.name).warn(warning);

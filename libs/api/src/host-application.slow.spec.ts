@@ -130,11 +130,9 @@ it('is excluded from the Swagger document by default', () => {
   expect([excluded(), excluded(true)]).toEqual([[true], [false]]);
 });
 
-it('reports options that have no effect, and does not take `isAccessChecked: false` for access control', () => {
+it('rejects unknown options, reports those that have no effect, and does not take `isAccessChecked: false` for access control', () => {
   expect(ignoredOptions({ guards: [], imports: [], path: 'orchd' })).toEqual([]);
-  expect(ignoredOptions({ token: 't', imports: [], prefix: 'x' } as OrchdApiOptions)).toEqual([
-    expect.stringContaining('`imports`'),
-    expect.stringContaining('`prefix`'),
-  ]);
+  expect(ignoredOptions({ token: 't', imports: [] } as OrchdApiOptions)).toEqual([expect.stringContaining('`imports`')]);
+  expect(() => OrchdApiModule.forRoot({ guards: [], redacted: ['card'] } as never)).toThrow('redacted: is not an option of OrchdApiModule');
   expect(() => OrchdApiModule.forRoot({ isAccessChecked: false } as never)).toThrow('token: must be set');
 });

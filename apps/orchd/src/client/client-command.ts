@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { print, warn } from '../cli/output.js';
 import { shadowedVariables } from '../config/shadowed-variables.js';
+import { labelProblem } from '../config/token-labels.js';
 import { ServiceClient } from './service-client.js';
 
 /** What the action of a client command receives, followed by the command's operands. */
@@ -78,6 +79,8 @@ function parseUrl(text: string, source: string): URL {
 
 /** The variable may be shared with the service, and then holds a list of tokens that may have names and scopes. The first is used. */
 function parseToken(text: string): string {
+  const problem = labelProblem(text);
+  if (problem !== null) throw new UsageError(`ORCHD_API_TOKEN ${problem}`);
   const token = bareText(text)
     .split(/[,\n]/, 1)[0]!
     .replace(/^[^:]+:(?:(?:read|enqueue|work|operate)\+?)+:/, '')

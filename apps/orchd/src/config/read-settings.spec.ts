@@ -23,6 +23,7 @@ describe('settings', () => {
   it('have the documented defaults', () => {
     expect(settings()).toEqual({
       port: 8080,
+      openHosts: [],
       stopInOutage: true,
       stopBetweenSteps: false,
       queueOptions: {},
@@ -112,7 +113,7 @@ describe('settings', () => {
     expect(settings(['--workers', '1', '--workers', '2']).workers).toBe(2);
   });
 
-  it.each(Object.values(SETTING_TABLE).map(({ flag, default: preset }) => [flag, preset]))(
+  it.each(Object.values(SETTING_TABLE).flatMap(({ flag, default: preset }) => (flag === 'api-token' ? [] : [[flag, preset]])))(
     '--%s accepts its own default, as a flag and from the environment',
     (flag, preset) => {
       expect(problems([`--${flag}=${preset}`])).toEqual([]);

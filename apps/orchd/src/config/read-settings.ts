@@ -72,6 +72,7 @@ export function readSettings(argv: readonly string[], variables: NodeJS.ProcessE
   if (flags.has('version')) return { kind: 'version' };
   const { settings, given } = readValues(flags, environment, problems);
   const unknown = checkUnknownVariables(flags, environment, problems);
+  problems.push(...emptyTokenProblems(flags, environment, settings));
   if (problems.length > 0) return { kind: 'problems', problems };
   return { kind: 'run', settings, warnings: [...unknown, ...settingWarnings(given, settings, environment)] };
 }
@@ -87,6 +88,17 @@ function checkUnknownVariables(flags: Flags, environment: NodeJS.ProcessEnv, pro
     else warnings.push(warning);
   }
   return warnings;
+}
+
+/** An empty token usually comes from a shell variable or a secret that is not set, and would leave the API open. */
+function emptyTokenProblems(flags: Flags, environment: NodeJS.ProcessEnv, { apiTokens, role, openHosts }: Partial<Settings>): string[] {
+  if (apiTokens?.length !== 0 || role === 'worker' || openHosts?.length !== 0) return [];
+  const variables = ['ORCHD_API_TOKEN', 'ORCHD_API_TOKEN_FILE'].filter((name) => environment[name] !== undefined);
+  const hasFlag = flags.has('api-token');
+  // An empty flag is the way to cancel a variable.
+  if (hasFlag && variables.some((name) => bareText(environment[name]!) !== '')) return [];
+  const sources = hasFlag ? ['--api-token'] : variables;
+  return sources.map((source) => `${source}: is empty, which would leave the API open; set a token, or remove the setting`);
 }
 
 function readFlags(argv: readonly string[]): { flags: Flags; problems: string[] } {

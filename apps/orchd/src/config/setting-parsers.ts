@@ -20,6 +20,7 @@ import {
   type StorageFlags,
 } from '@orchd/storage/internal';
 import { isModulePath, type HttpHost, type QueueSetting, type Settings } from './settings.js';
+import { labelProblem } from './token-labels.js';
 
 export const folderOrNone: SettingParser<string | null> = (text, asWritten) => (text === '' ? null : folder(text, asWritten));
 
@@ -164,6 +165,15 @@ export const httpHosts: SettingParser<readonly HttpHost[]> = (text) => {
   });
 };
 
+/** Parses `name,...` or `*`. */
+export const openHosts: SettingParser<readonly string[]> = (text) => {
+  if (text === '') return [];
+  return eachOf(text, (name) => {
+    if (!/^(\*|\w[\w.-]*)$/.test(name)) throw new BadSetting('must be *, or list host names without a scheme, a port or a wildcard');
+    return name.toLowerCase().replace(/\.$/, '');
+  });
+};
+
 /** An empty value becomes null, which leaves each job type its own default. */
 export function optional(parse: SettingParser<number>): SettingParser<number | null> {
   return (text) => (text === '' ? null : parse(text));
@@ -176,7 +186,9 @@ const MIN_SECRET_LENGTH = 16;
 const MAX_SECRET_MIB = 6;
 
 /** Parses `[NAME:SCOPE+SCOPE:]TOKEN,...`. A line break also separates tokens, which suits a file. */
-export const tokens: SettingParser<readonly ApiToken[]> = (text) => {
+export const tokens: SettingParser<readonly ApiToken[]> = (text, asWritten = text) => {
+  const problem = labelProblem(asWritten);
+  if (problem !== null) throw new BadSetting(problem);
   const parsed = text === '' ? [] : Array.from(entriesOf(text, /[,\n]\s*/g), (item) => parseToken(item.trim()));
   return validated(parsed, assertTokens, 'each named token ');
 };

@@ -33,6 +33,7 @@ import {
   ADAPTER_CHECKS,
   folderOrNone,
   httpHosts,
+  openHosts,
   optional,
   queueLimits,
   queueOptions,
@@ -70,6 +71,7 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
     secret: true,
     help: 'bearer tokens that requests must send, as [name:scope+scope:]token,...; scopes: read, enqueue, work, operate',
   },
+  openHosts: { ...list(openHosts), help: 'serve other machines without a token, under these host names, or * for any' },
   redact: { ...list(redactPaths), help: 'JSON paths to mask for tokens without operate', caveats: [needsCommas] },
   // A proxy returns 502 when it reuses a connection that the server has just closed. Load balancers keep idle connections for 600 s (Google
   // Cloud), 350 s (AWS NLB), 300 s (Oracle), 240 s (Azure) or 60 s (AWS ALB and nginx).

@@ -32,6 +32,8 @@ export interface Settings extends Omit<StorageFlags, 'storage' | 'encryptionKeys
   readonly port: number;
   readonly host: string;
   readonly apiTokens: readonly ApiToken[];
+  /** In lower case. `*` stands for every name. */
+  readonly openHosts: readonly string[];
   readonly redact: readonly string[];
   readonly keepAliveMs: number;
   readonly role: (typeof ROLES)[number];

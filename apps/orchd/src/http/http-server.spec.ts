@@ -11,7 +11,14 @@ let fastify: FastifyInstance;
 
 beforeEach(async () => {
   phase = new ServicePhase();
-  fastify = createHttpAdapter(phase, warn, { apiTokens: [], keepAliveMs: 1000, storage: 'memory' }).getInstance<FastifyInstance>();
+  fastify = createHttpAdapter(phase, warn, {
+    apiTokens: [],
+    role: 'all',
+    host: '127.0.0.1',
+    openHosts: [],
+    keepAliveMs: 1000,
+    storage: 'memory',
+  }).getInstance<FastifyInstance>();
   fastify.route({ method: ['GET', 'POST', 'DELETE'], url: '/jobs', handler: () => 'done' });
   fastify.get('/healthz', () => 'done');
   await fastify.listen({ host: '127.0.0.1', port: 0 });

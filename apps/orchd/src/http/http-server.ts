@@ -1,5 +1,5 @@
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import type { ApiToken, HttpErrorCode } from '@orchd/api';
+import type { HttpErrorCode } from '@orchd/api';
 import { accessProblem, errorAnswer, foreignProblem, HttpProblem, type StorageStream } from '@orchd/api/internal';
 import { OrchdError } from '@orchd/storage';
 import { STREAM_PROTOCOL } from '@orchd/storage/internal';
@@ -9,6 +9,7 @@ import type { Socket } from 'node:net';
 import { maxConnections } from '../life-cycle/open-files.js';
 import type { ServicePhase } from '../life-cycle/service-phase.js';
 import { acceptOnlyJson } from './json-body.js';
+import { unknownHostProblem, type Exposure } from './open-hosts.js';
 
 const MIB = 1024 * 1024;
 const BATCH_BODY_LIMIT = 16 * MIB;
@@ -39,9 +40,7 @@ export const SERVER_OPTIONS = {
   },
 };
 
-export interface HttpSettings {
-  /** Requests must send one of these tokens. If there are none, the API is open. */
-  readonly apiTokens: readonly ApiToken[];
+export interface HttpSettings extends Exposure {
   readonly keepAliveMs: number;
   /** The kind of storage. With `memory`, a shutdown rejects new jobs, because they would be lost. */
   readonly storage?: string;
@@ -52,11 +51,8 @@ export interface HttpSettings {
  *
  * @param warn logs problems that cannot be reported to a client
  */
-export function createHttpAdapter(
-  phase: ServicePhase,
-  warn: (message: string) => void,
-  { apiTokens, keepAliveMs, storage }: HttpSettings,
-): FastifyAdapter {
+export function createHttpAdapter(phase: ServicePhase, warn: (message: string) => void, settings: HttpSettings): FastifyAdapter {
+  const { apiTokens, keepAliveMs, storage } = settings;
   const adapter = new FastifyAdapter({
     ...SERVER_OPTIONS,
     keepAliveTimeout: keepAliveMs,
@@ -84,8 +80,10 @@ export function createHttpAdapter(
       return;
     }
     const route = request.routeOptions.url ?? '';
-    const isPublic = PROBES.test(route) || PAGE.test(route);
-    done(hostProblem(request) ?? (isPublic ? foreignProblem(request) : accessProblem(request, apiTokens)) ?? undefined);
+    const isProbe = PROBES.test(route);
+    const isPublic = isProbe || PAGE.test(route);
+    const badHost = missingHostProblem(request) ?? (isProbe ? null : unknownHostProblem(request.headers.host, settings));
+    done(badHost ?? (isPublic ? foreignProblem(request) : accessProblem(request, apiTokens)) ?? undefined);
   });
   // The phase is checked again after the body has arrived. A shutdown may have started since, and a rejection promises that nothing was
   // done (R15).
@@ -111,7 +109,7 @@ export function createHttpAdapter(
 }
 
 /** RFC 9112 requires a Host header in HTTP/1.1. Node's own check would respond without a body. */
-function hostProblem({ headers, raw }: FastifyRequest): HttpProblem | null {
+function missingHostProblem({ headers, raw }: FastifyRequest): HttpProblem | null {
   if (headers.host !== undefined || raw.httpVersionMinor === 0) return null;
   return new HttpProblem('malformed_request', 'the request must have a Host header');
 }
@@ -207,7 +205,7 @@ class ServiceRequest extends IncomingMessage {
  *
  * @param stream null if this process accepts no jobs
  */
-export function serveStorageStream(fastify: FastifyInstance, phase: ServicePhase, stream: StorageStream | null): void {
+export function serveStorageStream(fastify: FastifyInstance, phase: ServicePhase, stream: StorageStream | null, exposure: Exposure): void {
   fastify.addHook('preClose', async () => stream?.close());
   fastify.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => undefined);
@@ -215,6 +213,8 @@ export function serveStorageStream(fastify: FastifyInstance, phase: ServicePhase
       if (stream === null || request.method !== 'GET' || request.url !== '/storage') {
         throw new HttpProblem('not_found', 'there is nothing at this address');
       }
+      const problem = unknownHostProblem(request.headers.host, exposure);
+      if (problem) throw problem;
       if (phase.current === 'starting') throw new OrchdError('starting', 'the service is still starting');
       stream.accept(request, socket, head);
     } catch (error) {

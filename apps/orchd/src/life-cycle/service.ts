@@ -14,6 +14,7 @@ import { CommandError } from '../cli/command-error.js';
 import { isModulePath, type Settings } from '../config/settings.js';
 import { VERSION } from '../config/version.js';
 import { createHttpAdapter, serveStorageStream } from '../http/http-server.js';
+import { isLoopback, isOpen } from '../http/open-hosts.js';
 import { replayLog, type Logger } from '../logging/logger.js';
 import { NestLogger } from '../logging/nest-logger.js';
 import { prepareDataDir } from './data-dir.js';
@@ -33,6 +34,9 @@ const DUPLICATE_SIGINT_MS = 500;
 const SPACE_RETRY_MS = 2000;
 /** Node's default of 511 overflows when remote workers reconnect after a restart. The operating system applies its own limit. */
 const LISTEN_BACKLOG = 65_535;
+const NEEDS_TOKEN =
+  'without an API token, because every client on the network would have full access. Set --api-token (ORCHD_API_TOKEN). ' +
+  'If you trust the whole network, list the host names of this service in --open-hosts (ORCHD_OPEN_HOSTS) instead';
 
 /**
  * Runs the life cycle of one service process:
@@ -167,23 +171,28 @@ export class Service {
 
   async #listen(app: NestFastifyApplication): Promise<void> {
     const { host, port } = this.settings;
-    serveStorageStream(app.getHttpAdapter().getInstance(), this.#phase, this.#stream(app));
+    serveStorageStream(app.getHttpAdapter().getInstance(), this.#phase, this.#stream(app), this.settings);
     await app.init();
+    // For `localhost`, Fastify would open a second server on the other address, without our limits. IPv4 is preferred, because clients
+    // that use the name try both addresses, but clients that use 127.0.0.1 do not.
+    const { address } = await lookup(host, { verbatim: false }).catch((error: NodeJS.ErrnoException) => {
+      throw listenFailure(error, host, port);
+    });
     if (this.#code !== null) return;
+    const isExposed = isOpen(this.settings) && !isLoopback(address);
+    if (isExposed && this.settings.openHosts.length === 0)
+      throw new CommandError(EXIT.badSetting, `cannot listen on ${host} ${NEEDS_TOKEN}`);
     const undo = this.settings.storage === 'wal' ? prepareDataDir(this.settings.dataDir) : () => undefined;
     try {
-      // For `localhost`, Fastify would open a second server on the other address, without our limits. IPv4 is preferred, because clients
-      // that use the name try both addresses, but clients that use 127.0.0.1 do not.
-      const { address } = await lookup(host, { verbatim: false });
       await app.getHttpAdapter().getInstance().listen({ host: address, port, backlog: LISTEN_BACKLOG });
     } catch (error) {
       undo();
       throw listenFailure(error as NodeJS.ErrnoException, host, port);
     }
-    const address = app.getHttpServer().address() as AddressInfo;
-    this.log.info({ host: address.address, port: address.port }, 'listening');
-    const isOpen = this.settings.apiTokens.length === 0 && this.settings.role !== 'worker';
-    if (isOpen && !/^((::ffff:)?127[.]|::1$)/.test(address.address))
+    const bound = app.getHttpServer().address() as AddressInfo;
+    this.log.info({ host: bound.address, port: bound.port }, 'listening');
+    // A proxy can publish a service that listens on loopback, so `--open-hosts` gets the warning on every address.
+    if (isOpen(this.settings) && this.settings.openHosts.length > 0)
       this.log.warn('there is no --api-token, so any client that reaches this port has full access');
   }
 
