@@ -35,13 +35,14 @@ const JOB_FLAGS: RequestFlags<JobRequestDto> = {
 
 const FILE_FLAGS: RequestFlags<FileOptions> = {
   file: ['--file <path>', 'add one job per row of a JSON Lines or CSV file, or of standard input with -', (path) => path],
-  format: ['--format <format>', 'jsonl or csv (default: detected)', word],
+  format: ['--format <format>', 'jsonl, csv, or tsv, in which quotes are text (default: detected)', word],
   delimiter: ['--delimiter <character>', 'separator of CSV columns, or tab or none (default: detected)', delimiter],
   headerLine: ['--header-line <n>', 'line of the CSV header; the lines above it are skipped', positiveNumber],
   columns: ['--columns <a,b>', 'column names of a CSV file without a header; with --header-line, they replace the header', columns],
   spaces: ['--spaces <mode>', 'trim or keep the spaces around unquoted CSV values (default: detected)', spaces],
   encoding: ['--encoding <name>', 'encoding of a file without a byte order mark, such as windows-1252 (default: utf-8)', word],
   fromLine: ['--from-line <n>', 'skip the rows that start before this line', positiveNumber],
+  allRows: ['--all-rows', 'also enqueue CSV rows that look like totals or notes, or that contain \\N', () => true],
   dryRun: ['--dry-run', 'print the job requests of the file instead of sending them', () => true],
 };
 

@@ -21,7 +21,6 @@ const SKIPPED_ROWS =
   'import its own --key. A row with its own id or key needs a new one instead';
 
 export interface FileOptions extends RowOptions {
-  readonly fromLine?: number;
   readonly dryRun?: true;
 }
 

@@ -49,7 +49,7 @@ export function detectDelimiter(lines: readonly string[], firstLine: number, { e
   return best.delimiter;
 }
 
-/** Warns if a single column seems to hold a whole table, because each line is in quotes or the delimiter is an unusual one. */
+/** Throws if a single column seems to hold a whole table, because each line is in quotes or the delimiter is an unusual one. */
 export function checkSingleColumn(header: CsvRecord, below: readonly CsvRecord[]): void {
   if (widthOf(header) > 1 || below.length === 0) return;
   const hidden = [...DELIMITERS, ':', '~', '^', ' '].find((delimiter) => {
@@ -58,12 +58,12 @@ export function checkSingleColumn(header: CsvRecord, below: readonly CsvRecord[]
     return isRegular && (delimiter !== ' ' || rows[0]!.some(looksLikeData));
   });
   if (hidden === undefined) return;
-  const remedy = DELIMITERS.includes(hidden) ? 'remove the quotes around each line' : `pass --delimiter "${hidden}"`;
-  warnAbout(header.line, `is read as one column. If it has several, ${remedy}. ${ONE_COLUMN_ADVICE}`);
+  const remedy = header.cells[0]!.quoted ? 'remove the quotes around each line' : `pass --delimiter "${hidden}"`;
+  throw new LineError(header.line, `seems to have several columns in one value. If it does, ${remedy}. ${ONE_COLUMN_ADVICE}`);
 }
 
 function readingOf(lines: readonly string[], firstLine: number, delimiter: string, knownColumns: number | undefined): Reading {
-  const rows = sampleRecords(lines, delimiter, firstLine);
+  const rows = sampleRecords(lines, { delimiter }, firstLine);
   const header = knownColumns === undefined ? rows.shift() : undefined;
   const split = rows.filter(({ cells }) => cells.length > 1);
   const width = header ? widthOf(header) : (knownColumns ?? 0);

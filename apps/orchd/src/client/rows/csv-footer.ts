@@ -1,8 +1,6 @@
 import { looksLikeData } from './csv-header.js';
+import { MIN_TABLE_ROWS } from './csv-totals.js';
 import { warnAbout } from './text-lines.js';
-
-/** A single row does not show what the rows of a table have in common. */
-const MIN_TABLE_ROWS = 2;
 
 /**
  * Finds notes and totals below a table by their shape, so their language does not matter. A footer starts at a row that has fewer values

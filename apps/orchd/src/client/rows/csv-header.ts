@@ -14,6 +14,9 @@ const RULE = /^(?=.*---)[-+:| ]+$/;
 /** Pivot tables name their columns after years or months, and pandas names a single column 0. */
 const NUMERIC_NAME = /^(0|(19|20)\d\d(-\d\d)?)$/;
 const FILE_EXTENSION = /\.[a-z]{2,4}$/;
+const COMMENT = /^(#.|\/\/|\/\*|-- )/;
+const COMMON_NAME = /^(id|((first|last|full|user)[ _]?)?name|e-?mail)$/i;
+const MISSING_VALUE = /^(|\W{1,3}|\\N|n\/?a|nan|null|none|unknown|tbd)$/i;
 
 export const ONE_COLUMN_ADVICE = 'If each line is one value, pass --delimiter none';
 
@@ -30,15 +33,16 @@ export function isRule({ cells }: CsvRecord): boolean {
 }
 
 /**
- * Checks that the first record is a header, because CSV does not mark one. It throws if the record is almost certainly a title or data.
- * It only warns if valid files can look the same.
+ * Checks that the first record is a header, because CSV does not mark one. It throws if the record may be a title, a comment or data.
+ * It only warns about names that are usual in pivot tables, such as years.
  *
  * @param sample the first records after it
  */
 export function checkHeader(header: CsvRecord, sample: readonly CsvRecord[]): void {
   const below = sample.filter((record) => !isRule(record));
   rejectTitle(header, below);
-  checkForData(header, below[0]);
+  rejectComment(header, below);
+  checkForData(header, below);
   checkForSecondHeader(header, below);
 }
 
@@ -86,54 +90,60 @@ function rejectTitle(header: CsvRecord, below: readonly CsvRecord[]): void {
   throw new LineError(header.line, `looks like a title, because line ${table.line} has more columns. ${advice.join('. ')}`);
 }
 
-function checkForData(header: CsvRecord, next: CsvRecord | undefined): void {
+/** A header can start like a comment, as in `# of items` or `#id`. That is only certain if data follows it. */
+function rejectComment(header: CsvRecord, below: readonly CsvRecord[]): void {
+  const isComment = (record: CsvRecord): boolean => COMMENT.test(trimmedValues(record)[0]!) && !record.cells[0]!.quoted;
+  const next = below.find((record) => !isComment(record));
+  if (!isComment(header) || !next || (next === below[0] && trimmedValues(next).some(looksLikeData))) return;
+  throw new LineError(header.line, `looks like a comment. ${headerAdvice(header, next)}`);
+}
+
+function headerAdvice(first: CsvRecord, second: CsvRecord): string {
+  return `If line ${second.line} is the header, pass --header-line ${second.line}. If line ${first.line} is, pass --header-line ${first.line}`;
+}
+
+function checkForData(header: CsvRecord, below: readonly CsvRecord[]): void {
   const names = trimmedValues(header);
   // pandas numbers the columns that have no name.
   if (names[0] === '' && names[1] === '0') return;
-  const values = next ? trimmedValues(next) : [];
-  const data = names.filter(looksLikeData);
+  const rows = below.map(trimmedValues);
   const isValue = (name: string, column: number): boolean => {
     const kind = kindOf(name);
-    const value = values[column];
-    if (kind === undefined) return isSameSeries(name, value);
-    if (NUMERIC_NAME.test(name) || (value && kindOf(value) !== kind)) return false;
-    // Several numbers after a word can be the header of a pivot table.
-    return kind !== 'number' || column === 0 || data.length === 1;
+    const value = rows.map((row) => row[column] ?? '').find((text) => !MISSING_VALUE.test(text));
+    if (kind === undefined) return value !== undefined && name !== value && patternOf(name) === patternOf(value);
+    if (NUMERIC_NAME.test(name)) return name !== '0' && NUMERIC_NAME.test(value ?? '') && value !== '0';
+    return value === undefined || kindOf(value) === kind;
   };
   const problem = (value: string): string =>
     `${quote(value)} looks like a value, not a column name. If the file has no header, pass --columns and a list of names. ` +
     `Otherwise, pass the line of the header, such as --header-line ${header.line}`;
   const certain = names.find(isValue);
   if (certain !== undefined) throw new LineError(header.line, problem(certain));
-  const likely = data[0] ?? names.find((name, i) => name !== '' && patternOf(name) === patternOf(values[i] ?? ''));
+  const likely = names.find(looksLikeData);
   if (likely !== undefined) warnAbout(header.line, problem(likely));
-}
-
-/** Whether two values are codes such as `SKU-001` and `SKU-002`. */
-function isSameSeries(name: string, value = ''): boolean {
-  return name !== value && /\d\d/.test(name) && withoutNumbers(name) === withoutNumbers(value);
 }
 
 /** Returns what similar values have in common: the extension of a file or domain name, or the layout of a code such as `AB-12`. */
 function patternOf(value: string): string {
-  return FILE_EXTENSION.exec(value)?.[0] ?? (/\d/.test(value) ? withoutNumbers(value).replaceAll(/[A-Z]+/g, 'A') : value);
+  return FILE_EXTENSION.exec(value)?.[0] ?? (/\d/.test(value) ? value.replaceAll(/\d+/g, '0').replaceAll(/[A-Z]+/g, 'A') : value);
 }
 
-function withoutNumbers(value: string): string {
-  return value.replaceAll(/\d+/g, '0');
-}
-
-/**
- * Finds a header below a title of the same width, or a row of units. One sign is a row of words above a column that has only data. The other
- * is an empty line below a title.
- */
+/** Finds a header below a title of the same width, or a row of units. Either is a row of words that differs from the rows below it. */
 function checkForSecondHeader(header: CsvRecord, below: readonly CsvRecord[]): void {
   const [words, ...rows] = below.map(trimmedValues);
   if (!words || rows.length === 0 || words.some(looksLikeData)) return;
-  const { line } = below[0]!;
-  const standsOut = words.some((word, i) => word !== '' && rows.every((row) => looksLikeData(row[i] ?? '')));
-  const isSetApart = line > header.line + 1 && below[1]!.line === line + 1 && header.cells.filter(hasValue).length === 1;
-  const problem = `looks like a second header. If it is the real one, pass --header-line ${line}. If it is a note, remove it`;
-  if (standsOut && isSetApart) throw new LineError(line, problem);
-  if (standsOut || isSetApart) warnAbout(line, problem);
+  const second = below[0]!;
+  const names = trimmedValues(header).filter(Boolean);
+  const isAboveData = words.some((word, i) => {
+    const values = rows.map((row) => row[i] ?? '').filter((value) => !MISSING_VALUE.test(value));
+    return !MISSING_VALUE.test(word) && !/\d/.test(word) && values.length > rows.length / 2 && values.every(looksLikeData);
+  });
+  const hasCommonName = (values: readonly string[]): boolean => values.some((value) => COMMON_NAME.test(value));
+  const hasOnlyNames = hasCommonName(words) && ![names, ...rows].some(hasCommonName);
+  // A title with a comma has a space after it, which the rows lack.
+  const isSentence = header.cells.some(({ spaced }) => spaced) && !below.some(({ cells }) => cells.some(({ spaced }) => spaced));
+  const isLabel = names[0]!.endsWith(':') && !names.at(-1)!.endsWith(':');
+  const isSetApart = second.followsEmptyRow && !below[1]!.followsEmptyRow && (names.length === 1 || isSentence);
+  if (!isAboveData && !hasOnlyNames && !isLabel && !isSetApart) return;
+  throw new LineError(second.line, `looks like a second header. If it is a note, remove it. ${headerAdvice(header, second)}`);
 }

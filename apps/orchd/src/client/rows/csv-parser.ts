@@ -1,5 +1,5 @@
 import { CsvError, parse } from 'csv-parse/sync';
-import { hasValue, type Cell, type CsvRecord } from './csv-record.js';
+import { hasValue, OFTEN_UNQUOTED, unquotedAdvice, type Cell, type CsvRecord, type Dialect } from './csv-record.js';
 import { LineError, MAX_ROW_LENGTH } from './text-lines.js';
 
 /** A value such as `"Big" screen`, in which the quotes are part of the text. */
@@ -18,7 +18,7 @@ export class CsvParser {
   #wasEmpty = false;
 
   constructor(
-    private readonly delimiter: string,
+    private readonly dialect: Dialect,
     private nextLine: number,
   ) {
     this.#startLine = nextLine;
@@ -29,13 +29,13 @@ export class CsvParser {
     this.nextLine++;
     const earlier = this.#open;
     this.#open += line;
-    if (this.#open.length > MAX_ROW_LENGTH)
-      throw new LineError(this.#startLine, 'starts a row of more than 8 MiB. A closing quote may be missing');
+    if (this.#open.length > MAX_ROW_LENGTH) throw this.#quoteError('starts a row of more than 8 MiB. A closing quote may be missing');
     const content = line.replace(/\r?\n$|\r$/, '');
     if (earlier !== '' && !this.#closesRecord(content)) return undefined;
-    const cells = this.#cellsOf(earlier + content);
+    const text = earlier + content;
+    const cells = this.#cellsOf(text);
     if (!cells) return undefined;
-    const record = { line: this.#startLine, cells, hasLineBreak: content !== line, followsEmptyRow: this.#wasEmpty };
+    const record = { line: this.#startLine, cells, text, hasLineBreak: content !== line, followsEmptyRow: this.#wasEmpty };
     this.#open = '';
     this.#startLine = this.nextLine;
     this.#wasEmpty = !cells.some(hasValue);
@@ -43,24 +43,30 @@ export class CsvParser {
   }
 
   finish(): void {
-    if (this.#open !== '') throw new LineError(this.#startLine, 'has a quote that is never closed');
+    if (this.#open !== '') throw this.#quoteError('has a quote that is never closed');
+  }
+
+  #quoteError(problem: string): LineError {
+    const { delimiter } = this.dialect;
+    return new LineError(this.#startLine, OFTEN_UNQUOTED.includes(delimiter) ? `${problem}. ${unquotedAdvice(delimiter)}` : problem);
   }
 
   /** Parses only the new line of a quoted value, because parsing the whole record after every line would take quadratic time. */
   #closesRecord(line: string): boolean {
-    return line.includes('"') && parseValues(`"${line}`, this.delimiter) !== undefined;
+    return line.includes('"') && parseValues(`"${line}`, this.dialect.delimiter) !== undefined;
   }
 
   /** Returns undefined if a quote is still open. */
   #cellsOf(text: string): Cell[] | undefined {
-    const pieces = text.split(this.delimiter);
-    if (!text.includes('"')) return pieces.map(unquotedCell);
+    const { delimiter, quotesAreText } = this.dialect;
+    const pieces = text.split(delimiter);
+    if (quotesAreText || !text.includes('"')) return pieces.map(unquotedCell);
     // The library drops leading spaces and accepts broken quotes, so each value is compared with the pieces that it was written as.
     let end = 0;
-    return parseValues(text, this.delimiter)?.map((value) => {
+    return parseValues(text, delimiter)?.map((value) => {
       const start = end;
-      end += value.split(this.delimiter).length;
-      return this.#toCell(value, pieces.slice(start, end).join(this.delimiter));
+      end += value.split(delimiter).length;
+      return this.#toCell(value, pieces.slice(start, end).join(delimiter));
     });
   }
 
@@ -73,10 +79,10 @@ export class CsvParser {
     // If spaces follow the closing quote, the library leaves the quotes in the value.
     const text = written.endsWith('"') ? value : value.trimEnd().slice(1, -1);
     if (content === `"${text.replaceAll('"', '""')}"`) return { ...cell, text, quoted: true };
-    const mayBeMerged = written.includes(this.delimiter) || /[\r\n]/.test(written);
+    const mayBeMerged = written.includes(this.dialect.delimiter) || /[\r\n]/.test(written);
     if (STARTS_WITH_QUOTATION.test(content) && !mayBeMerged) return cell;
     const advice = 'Put the whole value in quotes, and write a quote inside it as "". If that text is the next column, pass --delimiter';
-    throw new LineError(this.#startLine, `has text after a closing quote. ${advice}`);
+    throw this.#quoteError(`has text after a closing quote. ${advice}`);
   }
 }
 
@@ -95,8 +101,8 @@ function unquotedCell(text: string): Cell {
 }
 
 /** Returns the records of the first lines of a file, up to the first syntax error. */
-export function sampleRecords(lines: readonly string[], delimiter: string, firstLine: number): CsvRecord[] {
-  const parser = new CsvParser(delimiter, firstLine);
+export function sampleRecords(lines: readonly string[], dialect: Dialect, firstLine: number): CsvRecord[] {
+  const parser = new CsvParser(dialect, firstLine);
   const records: CsvRecord[] = [];
   try {
     for (const line of lines) {

@@ -1,6 +1,6 @@
 import { isRule, kindOf, looksLikeData, tableBelowTitle } from './csv-header.js';
 import { hasValue, trimmedValues, widthOf, type CsvRecord } from './csv-record.js';
-import { LineError } from './text-lines.js';
+import { footerError } from './csv-totals.js';
 
 /** The table below the title of a report. */
 export interface TitledTable {
@@ -9,7 +9,6 @@ export interface TitledTable {
   readonly kinds: readonly (string | undefined)[];
 }
 
-export const TOTAL = /(^|\s)(sub-?)?totals?:?$/i;
 const MENTIONS_TOTAL = /\b((sub)?totals?|sum)\b/i;
 
 /** Returns the table below a title, if its header is certain. It only applies to files that `checkHeader` would reject. */
@@ -24,13 +23,24 @@ export function findTitledTable(sample: readonly CsvRecord[]): TitledTable | und
     if (counts[i]! <= Math.max(1, ...counts.slice(0, i)) || names.some((name) => looksLikeData(name) || name.endsWith(':'))) continue;
     // A subtitle can have several values. Any other row of words may start a table, whose rows must not be skipped.
     if (counts[i + 1]! > names.length) continue;
-    const [first, second] = records.slice(i + 1, i + 3).map((row) => trimmedValues(row).map(kindOf));
-    const kinds = names.map((name, column) => (name !== '' && first![column] === second![column] ? first![column] : undefined));
+    const table = titledTable(records.slice(i));
     const mayBeDetails = names.length === 2 && Math.max(...counts) > 2;
     const mayBeOneColumn = header.cells[1]!.spaced && !header.followsEmptyRow;
-    return i > 0 && kinds.some(Boolean) && !names.includes('', 1) && !mayBeDetails && !mayBeOneColumn ? { header, kinds } : undefined;
+    return i > 0 && !names.includes('', 1) && !mayBeDetails && !mayBeOneColumn ? table : undefined;
   }
   return undefined;
+}
+
+/** Describes the table whose header is the first record. Returns undefined if no column starts with data. */
+export function titledTable([header, ...below]: readonly CsvRecord[]): TitledTable | undefined {
+  const [first, second] = below
+    .filter((record) => !isRule(record))
+    .slice(0, 2)
+    .map((row) => trimmedValues(row).map(kindOf));
+  if (!header || !first || !second) return undefined;
+  const names = trimmedValues(header).slice(0, widthOf(header));
+  const kinds = names.map((name, column) => (name !== '' && first[column] === second[column] ? first[column] : undefined));
+  return kinds.some(Boolean) ? { header, kinds } : undefined;
 }
 
 /** Throws at a row of totals or at the start of a second table, because reports often have them below their rows. */
@@ -41,12 +51,10 @@ export function rejectFooter({ header, kinds }: TitledTable, record: CsvRecord):
   const fits = kinds.flatMap((kind, i) => (kind ? [kindOf(values[i] ?? '') === kind] : []));
   const lacksFirstValue = values[header.cells.findIndex(hasValue)] === '';
   const isTotal =
-    TOTAL.test(values.find(Boolean)!) ||
-    (labels.length === 0
+    labels.length === 0
       ? lacksFirstValue
-      : MENTIONS_TOTAL.test(labels[0]!) && (labels.length === 1 || values.slice(0, kinds.length).includes('')));
+      : MENTIONS_TOTAL.test(labels[0]!) && (labels.length === 1 || values.slice(0, kinds.length).includes(''));
   const isHeader = !values.some(looksLikeData) && kinds.every((kind, i) => !kind || values[i] !== '');
-  if (!isTotal && !isHeader && !(record.followsEmptyRow && fits.includes(false))) return;
-  const advice = `Remove it, and any later lines that are not rows of the table. If this line is an ordinary row, pass --header-line ${header.line}`;
-  throw new LineError(record.line, `looks like ${isTotal ? 'a row of totals' : 'a second table or a note'}. ${advice}`);
+  if (isTotal) throw footerError(record.line);
+  if (isHeader || (record.followsEmptyRow && fits.includes(false))) throw footerError(record.line, 'a second table or a note');
 }

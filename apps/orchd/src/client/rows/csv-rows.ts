@@ -4,19 +4,24 @@ import { checkSingleColumn, DELIMITERS, detectDelimiter } from './csv-delimiter.
 import { FooterDetector } from './csv-footer.js';
 import { checkHeader, columnNames, isRule, looksLikeData, ONE_COLUMN_ADVICE, renameAdvice } from './csv-header.js';
 import { CsvParser, sampleRecords } from './csv-parser.js';
-import { hasValue, type CsvRecord } from './csv-record.js';
-import { findTitledTable, rejectFooter, TOTAL } from './csv-report.js';
+import { hasValue, OFTEN_UNQUOTED, trimmedValues, unquotedAdvice, type CsvRecord } from './csv-record.js';
+import { findTitledTable, rejectFooter, titledTable } from './csv-report.js';
+import { untilTotals, type TableRow } from './csv-totals.js';
 import { checkDecoded, LineError, lookAhead, quote, warnAbout, type Row } from './text-lines.js';
 
 /** The delimiter and the header are judged by a sample of at most this size, before the first row is yielded. */
 const SAMPLE_LINES = 100;
 const SAMPLE_CHARACTERS = 2 ** 18;
 const SEP_LINE = /^"?sep=(.)"?[,;\s]*$/i;
+/** Windows PowerShell writes the type of its objects above the header. */
+const TYPE_LINE = /^"?#TYPE [\w.]/;
 const EMPTY_ROW = /^[\s,;|]*$/;
 
 export interface CsvOptions {
   /** Its extension selects the default format and delimiter. */
   readonly file: string;
+  /** With `tsv`, quotes are text. With `csv`, they enclose values. By default, a row that can be read in both ways is rejected. */
+  readonly format?: string;
   readonly delimiter?: string;
   /** The lines before this one are skipped, and the header is not checked for plausibility. */
   readonly headerLine?: number;
@@ -24,10 +29,28 @@ export interface CsvOptions {
   readonly columns?: readonly string[];
   /** What happens to the spaces around unquoted values. By default, they are trimmed if the file has spaces after its delimiters. */
   readonly spaces?: 'keep' | 'trim';
+  /** Accepts rows that look like a footer, and `\N` as a string. */
+  readonly allRows?: true;
+  /** The caller skips the rows before this line, so totals among them are harmless. */
+  readonly fromLine?: number;
 }
 
 /** Yields each row as an object of strings, whose keys are the names of the columns. Rows without any value are skipped. */
 export async function* csvRows(source: AsyncIterableIterator<string>, options: CsvOptions): AsyncGenerator<Row, void> {
+  const rows = tableRows(source, options);
+  const footer = options.allRows ? undefined : new FooterDetector();
+  try {
+    for await (const { line, value, record } of options.allRows ? rows : untilTotals(rows, options.fromLine ?? 1)) {
+      footer?.add(line, trimmedValues(record));
+      yield { line, value };
+    }
+  } finally {
+    // If a later line of a footer stops the command, the lines above it have still become jobs.
+    footer?.finish();
+  }
+}
+
+async function* tableRows(source: AsyncIterableIterator<string>, options: CsvOptions): AsyncGenerator<TableRow, void> {
   const { columns, headerLine } = options;
   const preamble = await skipPreamble(source, headerLine);
   if (!preamble) return;
@@ -39,39 +62,37 @@ export async function* csvRows(source: AsyncIterableIterator<string>, options: C
   });
   const hasHeader = columns === undefined || headerLine !== undefined;
   const clues = { extension: extname(options.file).toLowerCase(), columns: hasHeader ? undefined : columns.length };
-  const delimiter = options.delimiter ?? preamble.delimiter ?? detectDelimiter(start, firstLine, clues);
-  const sample = sampleRecords(start, delimiter, firstLine);
+  const quotesAreText = options.format === 'tsv';
+  const declared = options.delimiter ?? preamble.delimiter ?? (quotesAreText ? '\t' : undefined);
+  const delimiter = declared ?? detectDelimiter(start, firstLine, clues);
+  const sample = sampleRecords(start, { delimiter, quotesAreText }, firstLine);
   let titled = hasHeader && headerLine === undefined ? findTitledTable(sample) : undefined;
-  if (titled && (options.delimiter ?? preamble.delimiter) === undefined) {
+  if (titled && declared === undefined) {
     // The title may have misled the detection, so the table alone must give the same delimiter.
     const { line } = titled.header;
     if (detectDelimiter(start.slice(line - firstLine), line, clues) !== delimiter) titled = undefined;
   }
-  const parser = new CsvParser(delimiter, firstLine);
-  let table = hasHeader ? undefined : new CsvTable(undefined, options);
+  const report = (headerLine ?? 1) > 1 ? titledTable(sample) : titled;
+  const parser = new CsvParser({ delimiter, quotesAreText }, firstLine);
+  let table = hasHeader ? undefined : new CsvTable(undefined, delimiter, options);
   let lineNumber = firstLine;
-  try {
-    for await (const line of lines) {
-      checkDecoded(line, lineNumber++);
-      const record = parser.read(line);
-      if (!record || (titled && record.line < titled.header.line)) continue;
-      if (table) {
-        if (titled) rejectFooter(titled, record);
-        const value = table.toObject(record);
-        if (value) yield { line: record.line, value };
-      } else {
-        const below = sample.filter((row) => row.line > record.line);
-        if (headerLine === undefined) checkHeader(record, below);
-        if (options.delimiter === undefined) checkSingleColumn(record, below);
-        table = new CsvTable(record, options);
-        if (titled) warnAbout(record.line, 'is used as the header, and the lines above it are skipped as a title');
-      }
+  for await (const line of lines) {
+    checkDecoded(line, lineNumber++);
+    const record = parser.read(line);
+    if (!record || (titled && record.line < titled.header.line)) continue;
+    if (table) {
+      if (report && !options.allRows && record.line >= (options.fromLine ?? 1)) rejectFooter(report, record);
+      const value = table.toObject(record);
+      if (value) yield { line: record.line, value, record };
+    } else {
+      const below = sample.filter((row) => row.line > record.line);
+      if (headerLine === undefined) checkHeader(record, below);
+      if (options.delimiter === undefined) checkSingleColumn(record, below);
+      table = new CsvTable(record, delimiter, options);
+      if (titled) warnAbout(record.line, 'is used as the header, and the lines above it are skipped as a title');
     }
-    parser.finish();
-  } finally {
-    // If a later line of a footer stops the command, the lines above it have still become jobs.
-    table?.footer.finish();
   }
+  parser.finish();
 }
 
 /** Reads up to the first line of the table, and returns that line and the delimiter that an Excel `sep=` line declares. */
@@ -86,7 +107,7 @@ async function skipPreamble(
     checkDecoded(next.value, line);
     const declared = SEP_LINE.exec(next.value)?.[1];
     delimiter ??= declared;
-    if (line >= (headerLine ?? 1) && declared === undefined && !EMPTY_ROW.test(next.value)) {
+    if (line >= (headerLine ?? 1) && declared === undefined && !TYPE_LINE.test(next.value) && !EMPTY_ROW.test(next.value)) {
       return { firstLine: line, text: next.value, delimiter };
     }
   }
@@ -95,14 +116,13 @@ async function skipPreamble(
 }
 
 /** A comment, a code fence, or the row count that database clients print. */
-const NOTE = /^(#\s|```|\(\d+ rows?\b)/;
+const NOTE = /^(#\s|#TYPE |```|\(\d+ rows?\b)/;
 
 /**
  * Turns the records below a header into objects of strings. The values of a row depend only on that row and on the header, so that its
  * dedupe key stays the same when other rows are corrected.
  */
 class CsvTable {
-  readonly footer = new FooterDetector();
   readonly #names: readonly string[];
   readonly #width: number;
   readonly #spaces: CsvOptions['spaces'];
@@ -112,6 +132,7 @@ class CsvTable {
   /** Requires a header, or `options.columns`, or both. */
   constructor(
     private readonly header: CsvRecord | undefined,
+    private readonly delimiter: string,
     private readonly options: CsvOptions,
   ) {
     this.#names = options.columns ?? columnNames(header!);
@@ -122,12 +143,11 @@ class CsvTable {
   /** Returns undefined for a record that is not data. */
   toObject(record: CsvRecord): Record<string, string> | undefined {
     if (this.#isPartOfHeader(record)) return undefined;
+    this.#checkJoined(record);
     const values = this.#valuesOf(record);
     this.#checkUnnamed(record.line, values);
     if (values.length === 1) this.#checkSingleValue(record);
     this.#checkLength(record);
-    if (TOTAL.test(values[0]!)) this.#warnOnce('total', record.line, 'looks like a row of totals, but becomes a job like any other row');
-    else this.footer.add(record.line, values);
     this.#previous = values;
     return Object.fromEntries(this.#names.map((name, i) => [name, values[i] ?? ''] as const).filter(([name]) => name !== ''));
   }
@@ -136,10 +156,22 @@ class CsvTable {
     const { line, cells } = record;
     if (!this.header) return false;
     if ((line === this.header.line + 1 || cells.length === 1) && isRule(record) && !this.#isQuotedValue(record)) return true;
+    if (this.#isQuotedValue(record) && !this.header.cells[0]!.quoted) return false;
     // Files that were concatenated repeat their header. Names such as 0 and 1 can also be values, so they prove nothing.
     const isRepeat = this.header.cells.every(({ text }, i) => text.trim() === (cells[i]?.text.trim() ?? '') && !looksLikeData(text));
     if (isRepeat) this.#warnOnce('header', line, 'repeats the header, and is skipped');
     return isRepeat;
+  }
+
+  /** In a file that does not quote its values, two stray quotes would join all values and rows between them. */
+  #checkJoined({ line, cells, text }: CsvRecord): void {
+    const { delimiter } = this;
+    if (this.options.format !== undefined || !OFTEN_UNQUOTED.includes(delimiter)) return;
+    if (!cells.some((cell) => cell.text.includes(delimiter) || /[\r\n]/.test(cell.text))) return;
+    const isWholeRow = (values: string[]): boolean => values.length >= this.#width && !values.slice(this.#names.length).some(Boolean);
+    if (!text.split(/[\r\n]+/).every((written) => isWholeRow(written.split(delimiter)))) return;
+    const advice = `${unquotedAdvice(delimiter)}. If they enclose one value, pass --format csv`;
+    throw new LineError(line, `has quotes that join several values or rows, although each line is a whole row without them. ${advice}`);
   }
 
   #valuesOf({ line, cells }: CsvRecord): string[] {
@@ -148,8 +180,9 @@ class CsvTable {
     if (spaces === undefined && cells.some(({ text, quoted }) => !quoted && text !== text.trim())) {
       this.#warnOnce('spaces', line, 'has spaces around a value, which are kept. Pass --spaces trim or --spaces keep');
     }
-    if (cells.some(({ text, quoted }) => !quoted && text === '\\N')) {
-      this.#warnOnce('null', line, "has \\N, which is kept as a string. If it is a NULL of PostgreSQL's COPY, export with FORMAT csv");
+    if (!this.options.allRows && cells.some(({ text, quoted }) => !quoted && text === '\\N')) {
+      const advice = 'Replace it, or export with FORMAT csv from PostgreSQL. To keep it as a string, pass --all-rows';
+      throw new LineError(line, `has \\N, which is how databases write NULL. ${advice}`);
     }
     return cells.map(({ text, quoted }) => (spaces === 'trim' && !quoted ? text.trim() : text));
   }
@@ -168,13 +201,12 @@ class CsvTable {
     }
     if (columns || this.#names[0] !== '') return;
     const rowNumbers = this.#previous ? [String(Number(this.#previous[0]) + 1)] : ['0', '1'];
-    if (!['', ...rowNumbers].includes(values[0]!.trim())) {
-      this.#warnOnce(
-        'index',
-        line,
-        `${quote(values[0]!)} is left out, because the first column has no name. ${renameAdvice(this.header!.line)}`,
-      );
-    }
+    const index = values[0]!.trim();
+    if (['', ...rowNumbers].includes(index)) return;
+    const advice = renameAdvice(this.header!.line);
+    // The row numbers of a table that was filtered or sorted are not consecutive.
+    if (!/^\d*$/.test(index)) throw new LineError(line, `has ${quote(index)} in the first column, which has no name. ${advice}`);
+    this.#warnOnce('index', line, `${quote(index)} is left out, because the first column has no name. ${advice}`);
   }
 
   /** A row with a single value can be something other than data. */

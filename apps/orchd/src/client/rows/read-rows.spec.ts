@@ -167,6 +167,12 @@ it.each<[string, string, object, Options?]>([
   ['as many bars as commas in a .csv file', 'a,b|c\nx,y|z\n', { a: 'x', 'b|c': 'y|z' }],
   ['one column with a trailing delimiter', 'a\nx;\n', { a: 'x' }],
   ['a delimiter that only the number of columns reveals', 'x;1,5;y\n', { a: 'x', b: '1,5', c: 'y' }, { columns: ['a', 'b', 'c'] }],
+  ['the type line of PowerShell', '#TYPE Selected.System.IO.FileInfo\n"name"\n"Ann"\n', { name: 'Ann' }],
+  ['a type line and a sep= line', 'sep=;\n#TYPE User\nname;email\nAnn;ann@example.org\n', ANN],
+  ['a header that starts like a comment', '# of items,b\n5,x\n', { '# of items': '5', b: 'x' }],
+  ['a quoted value that equals the header', 'a\n"a"\n', { a: 'a' }],
+  ['a quoted \\N', 'a\tb\n1\t"\\N"\n', { a: '1', b: '\\N' }],
+  ['quoted tabs and line breaks between tabs', 'a\tb\tc\n1\t"x\n\ty"\t2\n', { a: '1', b: 'x\n\ty', c: '2' }],
   ['a title with a stray quote', '["Orders\nname,email\nAnn,ann@example.org\n', ANN, { file: '-', headerLine: 2 }],
 ])('reads %s without a warning', async (_, input, value, options = {}) => {
   expect([await valuesOf(input, options), warnings]).toEqual([[value], []]);
@@ -182,7 +188,6 @@ it.each<[string, string, object[], Options?]>([
     ],
   ],
   ['a,b\n x,y \n', '--spaces trim', [{ a: ' x', b: 'y ' }]],
-  [',a\nMazda,1\n', '"Mazda" is left out', [{ a: '1' }]],
   [',a\n48213,x\n', '"48213" is left out', [{ a: 'x' }]],
   [',a\n1,x\n2,y\n7,z\n', 'line 4: "7" is left out', [{ a: 'x' }, { a: 'y' }, { a: 'z' }]],
   ['a,b\nx\n', 'line 2: has only 1 of 2 columns', [{ a: 'x', b: '' }]],
@@ -190,16 +195,8 @@ it.each<[string, string, object[], Options?]>([
   ['a\nx\na\n', 'line 3: repeats the header', [{ a: 'x' }]],
   ['a,b\nx,y\na,b\n', 'line 3: repeats the header', [{ a: 'x', b: 'y' }]],
   ['a;b;c, d\n1,5;"x\ny";2,5\n', 'split at ";"', [{ a: '1,5', b: 'x\ny', 'c, d': '2,5' }]],
-  ['a,b\nTotal,\n', 'line 2: looks like a row of totals', [{ a: 'Total', b: '' }]],
-  ['a,b\nFees Total,3\n', 'line 2: looks like a row of totals', [{ a: 'Fees Total', b: '3' }]],
   ['country,2024\nNorway,5\n', '--header-line 1', [{ country: 'Norway', 2024: '5' }]],
   ['sku,2024-01-31\nA,5\n', '--header-line 1', [{ sku: 'A', '2024-01-31': '5' }]],
-  ['"a,b"\n"x,y"\n', 'remove the quotes around each line', [{ 'a,b': 'x,y' }]],
-  ['sku count\nA 5\n', '--delimiter " "', [{ 'sku count': 'A 5' }]],
-  ['AB-12\nCD-345\n', '--columns', [{ 'AB-12': 'CD-345' }]],
-  ['Guests\n\nname\nAnn\n', '--header-line 3', [{ Guests: 'name' }, { Guests: 'Ann' }]],
-  ['logo.png\nicon.png\n', '--columns', [{ 'logo.png': 'icon.png' }]],
-  ['Orders\nid\n1\n', '--header-line 2', [{ Orders: 'id' }, { Orders: '1' }]],
   ['a,b\nx,y\n', 'split at "," instead of "\\t"', [{ a: 'x', b: 'y' }], { file: 'rows.tsv' }],
   ['a|b|c,d\nx|y|1,5\n', 'split at "|" instead of ","', [{ a: 'x', b: 'y', 'c,d': '1,5' }]],
 ])('reads %j with one warning', async (input, warning, values, options = {}) => {
@@ -216,6 +213,28 @@ it.each<[string, string, Options, object]>([
   ['Orders, May\na;b\n1;2\n', '--header-line 2', { headerLine: 2 }, { a: '1', b: '2' }],
   ['Report,Orders\nBy,Ann\na,b,c\n1,2,3\n', '--header-line 3', { headerLine: 3 }, { a: '1', b: '2', c: '3' }],
   ['Newsletter\n\nto\nann@example.org\n', '--header-line 3', { headerLine: 3 }, { to: 'ann@example.org' }],
+  ['AB-12\nCD-345\n', '--columns', { columns: ['code'] }, { code: 'AB-12' }],
+  ['logo.png\nicon.png\n', '--columns', { columns: ['file'] }, { file: 'logo.png' }],
+  ['Ann,34,5\nBo,27,6\n', '--columns', { columns: ['a', 'b', 'c'] }, { a: 'Ann', b: '34', c: '5' }],
+  ['Ann,1990\nBo,n/a\nCy,1985\n', '--columns', { columns: ['a', 'b'] }, { a: 'Ann', b: '1990' }],
+  ['Guests\n\nguest\nAnn\n', '--header-line 3', { headerLine: 3 }, { guest: 'Ann' }],
+  ['Orders\nnumber\n1\n', '--header-line 2', { headerLine: 2 }, { number: '1' }],
+  ['Guests,May\nname,city\nAnn,Oslo\n', '--header-line 2', { headerLine: 2 }, { name: 'Ann', city: 'Oslo' }],
+  ['Guests, May\n\na,b\nx,y\n', '--header-line 3', { headerLine: 3 }, { a: 'x', b: 'y' }],
+  ['Report:,Guests\na,b\nx,y\n', '--header-line 2', { headerLine: 2 }, { a: 'x', b: 'y' }],
+  ['# Made by Ann, Oslo\na,b\nx,y\n', '--header-line 2', { headerLine: 2 }, { a: 'x', b: 'y' }],
+  ['#Guests\n#Source\na\nx\n', '--header-line 3', { headerLine: 3 }, { a: 'x' }],
+  ['#a,b\nx,y\n', '--header-line 1', { headerLine: 1 }, { '#a': 'x', b: 'y' }],
+  [',a\nMazda,1\n', '--header-line 1 --columns', { headerLine: 1, columns: ['car', 'a'] }, { car: 'Mazda', a: '1' }],
+  ['sku count\nA 5\n', '--delimiter " "', { delimiter: ' ' }, { sku: 'A', count: '5' }],
+  ['"a,b"\n"x,y"\n', '--delimiter none', { delimiter: NO_DELIMITER }, { 'a,b': 'x,y' }],
+  ['a\tb\n1\t"Big\n2\tx\n\n3\t27"\n', '--format tsv', { format: 'tsv' }, { a: '1', b: '"Big' }],
+  ['a\tb\n1\t"Big\n2\t27"\n', '--format csv', { format: 'csv' }, { a: '1', b: 'Big\n2\t27' }],
+  ['a\tb\tc\n1\t"Big\t27"\n', '--format tsv', { format: 'tsv' }, { a: '1', b: '"Big', c: '27"' }],
+  ['a\tb\n1\t"Big\n', '--format tsv', { format: 'tsv' }, { a: '1', b: '"Big' }],
+  ['a\tb\n1\t"Yes," he said, "no"\n', '--format tsv', { format: 'tsv' }, { a: '1', b: '"Yes," he said, "no"' }],
+  ['a|b\n1|"Big\n2|27"\n', '--format tsv --delimiter "|"', { format: 'tsv', delimiter: '|' }, { a: '1', b: '"Big' }],
+  ['a\tb\n1\t\\N\n', '--all-rows', { allRows: true }, { a: '1', b: '\\N' }],
   ['a,a\n1,2\n', '--header-line 1 --columns', { headerLine: 1, columns: ['a', 'b'] }, { a: '1', b: '2' }],
   ['a,,c\n1,2,3\n', '--header-line 1 --columns', { headerLine: 1, columns: ['a', '', 'c'] }, { a: '1', c: '3' }],
   ['street\n1 Main St, Oslo\n', '--delimiter none', { delimiter: NO_DELIMITER }, { street: '1 Main St, Oslo' }],
@@ -232,19 +251,50 @@ describe('a footer', () => {
 
   it.each<[string, string, number, RegExp, Options?]>([
     ['a padded note', `${TABLE},,\nPrix hors taxes,,\n`, 3, /line 5: may be a note.*It becomes a job/],
-    ['totals', `${TABLE}合計,,15\n`, 3, /line 4: may be a note/],
     ['a long disclaimer', TABLE + 'No advice,,\n'.repeat(500), 502, /line 4: .*The 500 rows from this line on/],
     ['a note above a second table', `${TABLE}Staff,,\nname,role,city\nAnn,clerk,Oslo\n`, 5, /line 4: .*The 3 rows/],
     ['totals after a subtotal', `${TABLE}Delsum,,15\n${ROW}I alt,,24\n`, 5, /line 6: may be a note/],
-    ['totals in a file without a header', `${ROW}${ROW},Saldo,18\n`, 3, /line 3: may be a note/, { columns: ['a', 'b', 'c'] }],
-    ['totals that their label reveals', `${TABLE}Total,,15\n`, 3, /line 4: looks like a row of totals/],
   ])('gets one warning and is still read if it is %s', async (_, input, count, warning, options = {}) => {
     const { rows, error } = await read(input, options, 1000);
     expect([rows.length, error, warnings]).toEqual([count, undefined, [expect.stringMatching(warning)]]);
   });
 
-  it('is reported below a title, even if a later line stops the command', async () => {
-    const { rows, error } = await read(`May,,\n${TABLE},Saldo,15\n,,\nPage 1,,\n`);
+  it.each<[string, string, Options?]>([
+    ['an English label', `${TABLE}Fees Total,all,15\n${ROW}`],
+    ['a German label', `${TABLE}Summe,alle,15\n`],
+    ['a new gap', `${TABLE}Zusammen,,"1.500,00 €"\n`],
+    ['no label', `${TABLE},,15\n`],
+    ['notes below them', `${TABLE}Zusammen,,15\n${'No advice,,\n'.repeat(19)}`],
+    ['an error below them', `${TABLE}Zusammen,,15\n(3 rows)\n`],
+    ['no header', `${ROW}${ROW}${ROW},Saldo,18\n`, { columns: ['a', 'b', 'c'], fromLine: 2 }],
+  ])('stops the import at totals with %s', async (_, input, options = {}) => {
+    const { rows, error } = await read(input, options, 1000);
+    expect([rows.at(-1)!.line, error, warnings]).toEqual([
+      3,
+      expect.stringMatching(/^line 4: looks like a row of totals.*--all-rows$/),
+      [],
+    ]);
+  });
+
+  it('is accepted with --all-rows, or if --from-line skips it', async () => {
+    for (const options of [{ allRows: true }, { fromLine: 5 }] as const) {
+      const { rows, error } = await read(`${TABLE}Total,,15\n${ROW}`, options);
+      expect([rows.map(({ line }) => line), error, warnings]).toEqual([[2, 3, 4, 5], undefined, []]);
+    }
+  });
+
+  it.each([
+    ['an id', '1,Ann,7\n2,Bo,8\nA-3,,9\n'],
+    ['no amount', 'Ann,x,555-0101\nBo,y,555-0102\nCy,,555-0103\n'],
+    ['the gap of an earlier row', 'Ann,x,7\nBo,y,8\nCy,,9\nDi,z,5\nEd,,6\n'],
+    ['20 rows below it', `Ann,x,7\nBo,y,8\n${'Cy,,9\n'.repeat(21)}`],
+  ])('does not stop the import at a sparse row with %s', async (_, body) => {
+    const { rows, error } = await read(`a,b,c\n${body}`);
+    expect([rows.map(({ value }) => `${Object.values(value as object).join()}\n`).join(''), error]).toEqual([body, undefined]);
+  });
+
+  it('is reported even if a later line stops the command', async () => {
+    const { rows, error } = await read(`May,,\n${TABLE}No advice,,\n,,\nPage 1,,\n`);
     expect([rows.length, error]).toEqual([3, expect.stringMatching(/^line 7: /)]);
     expect(warnings).toEqual([expect.stringContaining('line 2: is used as the header'), expect.stringContaining('line 5: may be a note')]);
   });
@@ -253,7 +303,7 @@ describe('a footer', () => {
     ['a sparse row inside the table', `${TABLE},Lid,\n${ROW}`],
     ['a last row that lacks only text', `${TABLE}2025-05-03,,9\n`],
     ['a last row with text in place of a number', `${TABLE}2025-05-03,Tin,free\n`],
-    ['a last row that is as sparse as an earlier one', `${TABLE}2025-05-03,,9\n,Lid,2\n`],
+    ['a last row that is as sparse as an earlier one', `${TABLE}2025-05-03,,9\n2025-05-04,Lid,\n`],
     ['a sparse second row', `day,item,price\n${ROW},Lid,\n`],
   ])('is not suspected in %s', async (_, input) => {
     expect([(await read(input)).error, warnings]).toEqual([undefined, []]);
@@ -284,11 +334,12 @@ describe('a file with a title', () => {
     ['clerk,hired,hours', 'line 10: looks like a second table'],
     ['\nclerk,2024,2025', 'line 11: looks like a second table'],
     [',,\nReturns,,', 'line 11: looks like a second table'],
-  ])('stops at %j, unless the suggested --header-line is passed', async (footer, message) => {
+  ])('stops at %j, unless --all-rows is passed', async (footer, message) => {
     const input = `Sales\n${TABLE}${footer}\n`;
     const { rows, error } = await read(input);
-    expect([rows.length, error]).toEqual([5, expect.stringMatching(`^${message}.*--header-line 2$`)]);
-    expect(await valuesOf(input, { headerLine: 2 })).toHaveLength(6);
+    expect([rows.length, error]).toEqual([5, expect.stringMatching(`^${message}.*--all-rows$`)]);
+    expect(await read(input, { headerLine: 2 })).toEqual({ rows, error });
+    expect(await valuesOf(input, { allRows: true })).toHaveLength(6);
   });
 
   it.each([
@@ -355,7 +406,7 @@ describe.each([7, Number(process.env.ORCHD_TEST_SEED ?? 1)])('with seed %d', (se
       });
       text += omitsEmpty ? lineBreak : pick(['', lineBreak]);
       const bytes = pick([text, `\ufeff${text}`, utf16(`\ufeff${text}`), utf16(`\ufeff${text}`).swap16()]);
-      expect({ text, ...(await read(bytes, {}, 1 + below(30))) }).toEqual({ text, rows });
+      expect({ text, ...(await read(bytes, { format: 'csv' }, 1 + below(30))) }).toEqual({ text, rows });
     }
   });
 
@@ -367,10 +418,4 @@ describe.each([7, Number(process.env.ORCHD_TEST_SEED ?? 1)])('with seed %d', (se
       if (whole.error !== undefined) expect(whole.error).toMatch(/^line \d+: /);
     }
   });
-});
-
-it("warns once about the NULL of PostgreSQL's text format, and keeps it", async () => {
-  const { rows } = await read('id\tname\n1\t"\\N"\n2\t\\N\n3\t\\N\n');
-  expect(rows.map(({ value }) => value)).toEqual(['1', '2', '3'].map((id) => ({ id, name: '\\N' })));
-  expect(warnings).toEqual([expect.stringMatching(/line 3: has \\N.*FORMAT csv/)]);
 });

@@ -5,10 +5,15 @@ import { csvRows, type CsvOptions } from './csv-rows.js';
 import { checkDecoded, LineError, lookAhead, textLines, type Row } from './text-lines.js';
 
 const FORMATS: Readonly<Record<string, string>> = { '.csv': 'csv', '.tsv': 'csv', '.jsonl': 'jsonl', '.ndjson': 'jsonl' };
-const CSV_FLAGS = { delimiter: '--delimiter', headerLine: '--header-line', columns: '--columns', spaces: '--spaces' } as const;
+const CSV_FLAGS = {
+  delimiter: '--delimiter',
+  headerLine: '--header-line',
+  columns: '--columns',
+  spaces: '--spaces',
+  allRows: '--all-rows',
+} as const;
 
 export interface RowOptions extends CsvOptions {
-  readonly format?: string;
   readonly encoding?: string;
 }
 
@@ -16,8 +21,8 @@ export interface RowOptions extends CsvOptions {
 export async function* readRows(chunks: AsyncIterable<Buffer>, options: RowOptions): AsyncGenerator<Row, void> {
   const { start, lines } = await lookAhead(textLines(chunks, options.encoding), [], (seen) => Boolean(seen.at(-1)?.trim()));
   const format = options.format ?? formatOf(start, options);
-  if (format === 'csv') return yield* csvRows(lines, options);
-  if (format !== 'jsonl') throw new UsageError('--format must be csv or jsonl');
+  if (format === 'csv' || format === 'tsv') return yield* csvRows(lines, options);
+  if (format !== 'jsonl') throw new UsageError('--format must be csv, tsv or jsonl');
   const [, csvFlag] = Object.entries(CSV_FLAGS).find(([field]) => options[field as keyof CsvOptions] !== undefined) ?? [];
   if (csvFlag !== undefined) throw new UsageError(`${csvFlag} applies only to CSV`);
   let line = 0;
