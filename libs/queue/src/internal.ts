@@ -4,6 +4,7 @@ export type { RecentRuns } from './fleet/recent-runs.js';
 export { assertRemoteTypes } from './handler/remote-types.js';
 export { readInstant } from './job/instant.js';
 export { withTraceContext } from './job/trace-context.js';
+export { withoutResponses } from './logging/response-line.js';
 export type { RemoteDeliveries, RemoteFailure, RemoteHeartbeat } from './remote-workers/remote-deliveries.js';
 export { RemoteWorkers, type RemoteClaim } from './remote-workers/remote-workers.js';
 export { maskUserData } from './saved/user-data.js';

@@ -37,7 +37,13 @@ export function withResponseOf(error: Error, text = ''): Error {
  */
 export function failureText(thrown: unknown, maxLength: number, response = responseLineOf(thrown)): string {
   const text = attempt(() => describe(thrown)) ?? 'threw a value that cannot be read';
-  return shorten(text.includes(response) ? text : text + response, maxLength);
+  // The error of another job can end in a response too.
+  const whole = text.includes(response) ? text : text + response;
+  const line = RESPONSE_LINE.exec(whole)?.[0] ?? '';
+  if (line === '') return shorten(whole, maxLength);
+  // The parts are shortened separately, because a log could not recognize a response that has lost its start.
+  const head = shorten(whole.slice(0, -line.length), Math.max(maxLength - line.length, Math.ceil(maxLength / 4)));
+  return head + shorten(line, maxLength - head.length);
 }
 
 /** Returns the response of the first Nest exception among the causes, after a line break, or else an empty string. Never throws. */
@@ -132,11 +138,14 @@ function describeOne(thrown: unknown): string {
 }
 
 /**
- * Returns a line with the response of a Nest `HttpException`, unless its message already contains the reason. For an object or a list, that
- * message is only the name of the class. The exception is recognized by its methods, because this file must not import Nest.
+ * Returns a line with the response of a Nest `HttpException`, `RpcException` or `WsException`, unless its message already contains the
+ * reason. For an object or a list, that message is only the name of the class. The exceptions are recognized by their methods, because this
+ * file must not import Nest.
  */
-function nestResponseLine(thrown: { getResponse?: () => unknown; getStatus?: unknown }): string | undefined {
-  const response = typeof thrown.getStatus === 'function' ? thrown.getResponse?.() : undefined;
+function nestResponseLine(
+  thrown: Partial<Record<'getResponse' | 'getStatus' | 'getError' | 'initMessage', () => unknown>>,
+): string | undefined {
+  const response = thrown.getStatus ? thrown.getResponse?.() : thrown.initMessage && thrown.getError?.();
   return isObject(response) && typeof field(response, 'message') !== 'string' ? `\nResponse: ${thrownJson(response, true)}` : undefined;
 }
 

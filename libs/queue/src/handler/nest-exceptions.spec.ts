@@ -1,5 +1,7 @@
 import { BadRequestException, ConflictException, HttpException, NotFoundException } from '@nestjs/common';
 import { IsEmail, validateSync } from 'class-validator';
+import { withoutResponses } from '../logging/response-line.js';
+import { createQueue } from '../standalone/create-queue.js';
 import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { reviveError, serializeThrown } from '../worker-pool/sandbox/child-side/protocol.js';
 import { failureText } from './failure-text.js';
@@ -79,10 +81,61 @@ it('keeps a token in the first line of a plain object, which error filters compa
   expect(textOf({ token: 'page-17' })).toBe('threw {"token":"page-17"}');
 });
 
-it('keeps the message if the response cannot be serialized', () => {
-  const response: Record<string, unknown> = {};
-  response.self = response;
-  expect(textOf(new HttpException(response, 500))).toBe('HttpException: Http Exception');
+it('keeps a response with a cycle, a repeated object and a bigint', () => {
+  const shared = { id: 7n };
+  const response: Record<string, unknown> = { from: shared, to: shared };
+  response.orders = [{ response }];
+  expect(textOf(new HttpException(response, 500))).toBe(
+    'HttpException: Http Exception\nResponse: {"from":{"id":"7"},"to":{"id":"7"},"orders":[{"response":"[circular]"}]}',
+  );
+});
+
+it('keeps the error of an RpcException or a WsException', () => {
+  const thrown = Object.assign(new Error('Rpc Exception'), { initMessage: () => undefined, getError: () => ({ code: 6 }) });
+  expect(textOf(thrown)).toBe('Rpc Exception\nResponse: {"code":6}');
+});
+
+describe('The log output', () => {
+  const customer = { email: 'ada@example.org' };
+
+  it.each([
+    ['no code', { customer: { ...customer, code: 'private' } }, ''],
+    ['a code that is an address', { code: customer.email }, ''],
+    ['a numeric code', { customer, code: 6 }, '\nResponse: {"code":6}'],
+  ])('reduces a response with %s', (_name, response, rest) => {
+    expect(withoutResponses(textOf(new ConflictException(response)))).toBe(`ConflictException: Conflict Exception${rest}`);
+  });
+
+  it.each([10, 480, 600, 990, 5000])('omits a long response after a message of %d characters', (length) => {
+    const text = textOf(new Error('x'.repeat(length), { cause: new ConflictException({ note: 'y'.repeat(900), customer }) }));
+    expect(text.length).toBeLessThanOrEqual(1000);
+    expect(text).toContain(customer.email);
+    expect(withoutResponses(text)).not.toContain(customer.email);
+  });
+
+  it('has only the code of what a handler, a step or a listener has thrown', async () => {
+    const lines: string[] = [];
+    const add = (line: string): void => void lines.push(line);
+    const fail = (): never => {
+      throw new ConflictException({ code: 'exists', customer });
+    };
+    const queue = await createQueue({
+      storage: 'memory',
+      maxAttempts: 2,
+      retryBaseMs: 0,
+      log: { debug: add, warn: add, error: add },
+      handlers: { plain: fail, stepped: (_job, ctx) => ctx.step('insert', fail, { maxAttempts: 2, backoff: { baseMs: 1 } }) },
+    });
+    queue.on('dead', fail);
+    try {
+      for (const type of ['plain', 'stepped']) await expect(queue.enqueueAndWait({ type })).rejects.toThrow(customer.email);
+    } finally {
+      await queue.close();
+    }
+    for (const source of ['is dead', "step 'insert' failed", 'a listener'])
+      expect(lines.find((line) => line.includes(source))).toContain('\nResponse: {"code":"exists"}');
+    expect(lines.join()).not.toContain(customer.email);
+  });
 });
 
 it('reports the response from a sandbox, and keeps it out of the message that a retry rule sees', () => {

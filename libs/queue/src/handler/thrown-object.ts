@@ -17,19 +17,20 @@ const MAX_VALUES = 1000;
 
 /**
  * Returns the JSON of a thrown value that has no message, without requests and rejected input. What remains is the reason, such as a status, a
- * code or the constraints of a field. Throws for a cycle, like `JSON.stringify`.
+ * code or the constraints of a field. Throws for a cycle or a bigint, like `JSON.stringify`.
  *
- * @param isResponseLine also hides credentials, and a rejected number that a message quotes. The first line of an error keeps both,
- * because existing error filters contain them.
+ * @param isResponseLine also hides credentials, and a rejected number that a message quotes, and accepts cycles and bigints. The first line
+ * of an error does not, because existing error filters contain that line.
  */
 export function thrownJson(thrown: object, isResponseLine = false): string | undefined {
   const rejected: string[] = [];
   const locations = new Map<unknown, readonly [holder: string, name: string]>();
+  const ancestors: unknown[] = [];
   let values = 0;
   const json = stringify(thrown, function (this: Record<string, unknown>, name, value: unknown) {
     if (++values > MAX_VALUES) return undefined;
     if (REJECTED_NAMES.includes(name)) {
-      const text = isResponseLine && typeof value === 'number' ? String(value) : value;
+      const text = isResponseLine && (typeof value === 'number' || typeof value === 'bigint') ? String(value) : value;
       if (typeof text === 'string' && text.length >= MIN_HIDDEN_LENGTH) rejected.push(text);
       return undefined;
     }
@@ -43,6 +44,12 @@ export function thrownJson(thrown: object, isResponseLine = false): string | und
     const outer = locations.get(this) ?? ['', ''];
     const location = Array.isArray(this) ? outer : ([outer[1], name] as const);
     if (typeof value === 'string') return withoutValues(isResponseLine ? withoutSecret(...location, value) : value);
+    if (isResponseLine && typeof value === 'bigint') return String(value);
+    if (isResponseLine && typeof value === 'object' && value !== null) {
+      ancestors.length = ancestors.indexOf(this) + 1 || ancestors.length;
+      if (ancestors.includes(value)) return '[circular]';
+      ancestors.push(value);
+    }
     locations.set(value, location);
     return value;
   }) as string | undefined;

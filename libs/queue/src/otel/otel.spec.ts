@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { ConflictException } from '@nestjs/common';
 import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor, type ReadableSpan } from '@opentelemetry/sdk-trace-node';
 import type { WorkflowContext } from '../handler/durable-context.js';
@@ -52,6 +53,17 @@ describe('tracing', () => {
     await queue.enqueue({ type: 'order' });
     const { status, attributes, events } = (await spans('process default'))[0]!;
     expect([status, attributes['orchd.step.name'], events.length]).toEqual([{ code: SpanStatusCode.ERROR, message: '503' }, 'ship', 1]);
+  });
+
+  it.each([
+    new ConflictException({ code: 'exists', email: 'ada@example.org' }),
+    new Error('job a is dead: Conflict Exception\nResponse: {"code":"exists","email":"ada@example.org"}'),
+  ])('records only the code of a response (%#)', async (thrown) => {
+    await start({ signUp: () => Promise.reject(thrown) });
+    await queue.enqueue({ type: 'signUp', maxAttempts: 1 });
+    const { status, events } = (await spans('process default'))[0]!;
+    expect(status.message).toContain('Response: {"code":"exists"}');
+    expect(JSON.stringify([status, events])).not.toContain('ada@');
   });
 
   it('leaves room in the metadata for the entry of enqueueAndWait', async () => {

@@ -1,7 +1,8 @@
-import { SpanStatusCode, trace, type Attributes, type Span, type Tracer, type TracerProvider } from '@opentelemetry/api';
+import { SpanStatusCode, trace, type Attributes, type Exception, type Span, type Tracer, type TracerProvider } from '@opentelemetry/api';
 import { LIMITS, OrchdError } from '@orchd/storage/core';
 import { refuseUnknownOptions } from '@orchd/storage/internal';
 import { errorFields, failureText, stackOf } from '../handler/failure-text.js';
+import { withoutResponses } from '../logging/response-line.js';
 
 /** The options of the tracing middleware. */
 export interface TracingOptions {
@@ -28,10 +29,16 @@ export function messagingAttributes(operation: 'send' | 'process', queue: string
 
 export function recordFailure(span: Span, thrown: unknown): void {
   if (!span.isRecording()) return;
-  const message = failureText(thrown, LIMITS.errorMessage);
+  const message = withoutResponses(failureText(thrown, LIMITS.errorMessage));
   const error = typeof thrown === 'object' && thrown !== null && 'stack' in thrown ? (thrown as Error) : null;
-  // The error's own message and stack may quote the values of a statement.
-  span.recordException(error ? { ...errorFields(error), stack: stackOf(error) ?? undefined } : message);
+  span.recordException(error ? exceptionOf(error) : message);
   span.setAttribute('error.type', error instanceof OrchdError ? error.code : (error?.name ?? '_OTHER'));
   span.setStatus({ code: SpanStatusCode.ERROR, message });
+}
+
+/** The error's own message and stack may quote the values of a statement, or the error of another job. */
+function exceptionOf(error: Error): Exception {
+  const fields = errorFields(error);
+  const stack = stackOf(error);
+  return { ...fields, message: withoutResponses(fields.message), stack: stack === null ? undefined : withoutResponses(stack) };
 }
