@@ -276,6 +276,8 @@ describe('createHandler, called directly', () => {
     expect(await post('/parsed/jobs/parsed/signals/go', '"12"')).toMatchObject({ status: 201 });
     expect(await host.evaluate(`queue.internals.storage.signals('parsed')`)).toMatchObject([{ text: '"12"' }]);
     expect(await post('/form/jobs', 'type=hello', 'application/x-www-form-urlencoded')).toMatchObject({ status: 415 });
+    const longId = job.replace('"Ada"', '1234567890123456789');
+    for (const path of ['/jobs', '/raw/jobs']) expect(await post(path, longId)).toMatchObject({ status: 400, code: 'invalid_argument' });
     expect(await post('/jobs', '{')).toMatchObject({ status: 400, code: 'malformed_request' });
     const large = JSON.stringify({ jobs: new Array(30).fill({ ...LATER, payload: 'x'.repeat(50_000) }) });
     expect(await post('/jobs/batch', large)).toMatchObject({ status: 201 });

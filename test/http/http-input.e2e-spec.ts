@@ -100,6 +100,7 @@ describe('POST /jobs rejects', () => {
   it('a payload that could not be returned unchanged, with the path of the invalid value', async () => {
     await expectRefused(await post('{"type":"simulated","payload":1e999}'), 400, 'payload');
     await expectRefused(await post('{"type":"x.any","payload":{"orderId":[1,1e999]}}'), 400, 'payload.orderId[1]');
+    await expectRefused(await post('{"type":"x.any","payload":{"orderId":1234567890123456789}}'), 400, 'payload.orderId');
     const deep = await post(`{"type":"x.any","payload":${'{"a":'.repeat(50_000)}1${'}'.repeat(50_000)}}`);
     expect(deep).toMatchObject({ status: 400, body: { message: expect.stringContaining('more than 1000 levels') } });
   });

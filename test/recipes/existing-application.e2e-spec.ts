@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { CacheInterceptor, CacheModule, CacheTTL } from '@nestjs/cache-manager';
-import { Logger, Module, SetMetadata, UnauthorizedException, UseFilters, ValidationPipe, VersioningType } from '@nestjs/common';
+import { Module, SetMetadata, UnauthorizedException, UseFilters, ValidationPipe, VersioningType } from '@nestjs/common';
 import type { ExecutionContext, INestApplication } from '@nestjs/common';
 import { APP_GUARD, APP_INTERCEPTOR, BaseExceptionFilter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
@@ -140,7 +140,7 @@ async function start(platform: string, { isAdvised = false, change = camelCase()
     call: async (method: string, path: string, body?: RequestInit['body'], token = TOKEN) => {
       const headers = { cookie: 'user=ada', authorization: `Bearer ${token}`, ...(body && { 'content-type': 'application/json' }) };
       const response = await fetch(url + path, { method, headers, body, duplex: 'half' });
-      return { status: response.status, warning: response.headers.get('orchd-warning'), body: (await response.json()) as Fields };
+      return { status: response.status, body: (await response.json()) as Fields };
     },
   };
 }
@@ -205,7 +205,7 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
 
   it.each<[string, unknown, Fields]>([
     ['changed', '1', { count: 0 }],
-    ['removed', undefined, { count: 1 }],
+    ['removed', undefined, { code: 'invalid_argument' }],
     ['made invalid', null, { code: 'invalid_argument' }],
   ])('does not restore a value that an interceptor has %s', async (_name, createdBefore, expected) => {
     const { call } = await start(platform, { change: camelCase({ createdBefore }) });
@@ -213,11 +213,12 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
     expect((await call('POST', `/bulk/delete?state=ready&created_before=${sent}`)).body).toMatchObject(expected);
   });
 
-  it('warns once about a filter that an interceptor has removed', async () => {
-    const { call } = await start(platform, { change: camelCase({ group: undefined }) });
-    const warn = jest.spyOn(Logger.prototype, 'warn');
-    for (const method of ['GET', 'POST']) await call(method, `${DELETE_OLD}&group=`);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('removed the parameter group')]]);
+  it('rejects a bulk action and its dry run if an interceptor has removed a filter, but still lists jobs', async () => {
+    const { call } = await start(platform, { change: camelCase({ type: undefined }) });
+    for (const method of ['GET', 'POST']) {
+      expect((await call(method, '/bulk/delete?state=ready&type=mail')).body.message).toContain('type: was removed by the application');
+    }
+    expect((await call('GET', '/jobs?type=mail')).body.jobs).toMatchObject([{ id: 'a' }]);
   });
 
   it('rejects a renamed body, and a parameter that the client has misspelled', async () => {
@@ -236,16 +237,17 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
   });
 });
 
-it.each([false, true])('warns about a body only if no parser has read it (with the advice: %s)', async (hasParser) => {
+it.each([false, true])('rejects a body only if no parser has read it (with the advice: %s)', async (hasParser) => {
   const { call, queue } = await start('Express', {
     bodyParser: false,
     configure: (app) => hasParser && guide.row('JSON parser', { app, express }),
   });
-  const warning = hasParser ? null : expect.stringContaining('JSON parser');
-  const chunked = new Blob(['{"amount":5}']).stream();
-  expect(await call('POST', '/jobs/a/signals/paid', chunked)).toMatchObject({ status: 201, warning });
-  expect(await call('POST', '/jobs', '{"type":"invoice"}')).toMatchObject({ status: hasParser ? 201 : 400, warning });
+  const outcome = hasParser ? { status: 201 } : { status: 400, body: { fields: { body: expect.stringContaining('JSON parser') } } };
+  expect(await call('POST', '/jobs/a/signals/paid', new Blob(['{"amount":5}']).stream())).toMatchObject(outcome);
+  expect(await call('POST', '/jobs/a/signals/paid', '{}')).toMatchObject(outcome);
+  expect(await call('POST', '/jobs', '{"type":"invoice"}')).toMatchObject(outcome);
+  expect((await call('POST', '/bulk/delete?state=ready', '{"type":"mail"}')).status).toBe(400);
   await queue.cancel('a');
-  expect(await call('POST', '/jobs/a/start-over', '{"payload":1}')).toMatchObject({ status: 201, warning });
-  expect((await call('POST', '/jobs/a/start-over')).warning).toBeNull();
+  expect(await call('POST', '/jobs/a/start-over', '{"payload":1}')).toMatchObject(outcome);
+  expect((await call('POST', '/jobs/a/start-over', '{}')).status).toBe(hasParser ? 409 : 201);
 });

@@ -31,6 +31,7 @@ export const ROUTES = [...MONITORING_CONTROLLERS, ...JOB_CONTROLLERS]
 interface Extras extends Pick<ModuleMetadata, 'imports' | 'providers'> {
   readonly adapter?: AbstractHttpAdapter;
   readonly logger?: LoggerService;
+  readonly rawBody?: boolean;
 }
 
 export interface TestApi {
@@ -45,13 +46,16 @@ export interface TestApi {
 }
 
 /** Starts an application with the API on the memory storage. The caller closes `app`. */
-export async function startApi(options: OrchdApiOptions, { adapter, logger, imports = [], providers }: Extras = {}): Promise<TestApi> {
+export async function startApi(
+  options: OrchdApiOptions,
+  { adapter, logger, rawBody, imports = [], providers }: Extras = {},
+): Promise<TestApi> {
   @Module({
     imports: [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), OrchdApiModule.forRoot(options), ...imports],
     providers: providers ?? [],
   })
   class Application {}
-  const app = await NestFactory.create(Application, adapter ?? new FastifyAdapter(), { logger: logger ?? false });
+  const app = await NestFactory.create(Application, adapter ?? new FastifyAdapter(), { logger: logger ?? false, rawBody });
   await app.listen(0, '127.0.0.1');
   const url = await app.getUrl();
   return {

@@ -32,7 +32,7 @@ describe.each([
       });
       const text = await response.text();
       const body: unknown = response.headers.get('content-type')?.includes('json') ? JSON.parse(text) : text;
-      return { status: response.status, body, warning: response.headers.get('orchd-warning') };
+      return { status: response.status, body };
     };
   }
 
@@ -88,12 +88,12 @@ describe.each([
       status: 400,
       body: { fields: { force: expect.any(String) } },
     });
-    expect(await call('POST', '/jobs/a/run', {})).toMatchObject({ status: 200, warning: null });
+    expect(await call('POST', '/jobs/a/run', {})).toMatchObject({ status: 200 });
   });
 
   it.each(['/stats?_=1700000000', '/jobs?state=dead&_t=1', '/metrics?module=orchd'])('accepts what a client adds to %s', async (path) => {
     const call = await start();
-    expect(await call('GET', path)).toMatchObject({ status: 200, warning: null });
+    expect(await call('GET', path)).toMatchObject({ status: 200 });
   });
 
   it('serves the metrics without waiting for a handover of the storage', async () => {

@@ -1,3 +1,4 @@
+import { findRoundedInteger } from '@orchd/api/display';
 import { UsageError } from '../cli/command-error.js';
 import { decode, REPLACEMENT_CHARACTER } from '../cli/input.js';
 import { warn } from '../cli/output.js';
@@ -63,6 +64,8 @@ export async function parsePayload(text: string, name = 'payload', textAdvice = 
 
 /** `JSON.parse` silently rounds numbers and keeps only the last value of a repeated key. */
 function checkNothingIsLost(json: string, name: string): void {
+  const rounded = findRoundedInteger(json);
+  if (rounded) throw doesNotFit(name, rounded.literal, rounded.path);
   const keysOfOpenObjects: Set<string>[] = [];
   for (const [token, string, colon] of json.matchAll(TOKENS)) {
     if (token === '{') keysOfOpenObjects.push(new Set());
@@ -80,11 +83,12 @@ function checkNothingIsLost(json: string, name: string): void {
 function checkNumber(literal: string, name: string): void {
   const value = Number(literal);
   const digits = literal.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
-  const isChangedInteger =
-    !Number.isSafeInteger(value) && /^-?\d+$/.test(literal) && value.toLocaleString('en-US', { useGrouping: false }) !== literal;
-  if (!Number.isFinite(value) || isChangedInteger || (value === 0 && digits !== '')) {
-    throw new UsageError(`${name}: the number ${literal.slice(0, 40)} does not fit in a double; send it as a string`);
-  }
+  if (!Number.isFinite(value) || (value === 0 && digits !== '')) throw doesNotFit(name, literal);
   if (digits.length > DOUBLE_DIGITS && literal.includes('.'))
     warn(`${name}: a number is rounded to ${value}; send it as a string to keep it`);
+}
+
+function doesNotFit(name: string, literal: string, path = ''): UsageError {
+  const field = path === '' ? 'it' : JSON.stringify(path);
+  return new UsageError(`${name}: the number ${literal.slice(0, 40)} does not fit in a double; send ${field} as a string`);
 }

@@ -47,7 +47,9 @@ export const serveApi: ServeApi = async (parts, { path = '', identify, ...option
   acceptOnlyJson(server);
   // The routes are at the root, but links and the audit trail need the URL that the client used.
   server.addHook('preHandler', (request, _reply, done) => {
-    request.raw.url = bridge.originOf(request.raw).url;
+    const { url, wasParsed } = bridge.originOf(request.raw);
+    request.raw.url = url;
+    if (wasParsed) request.rawBody = undefined;
     done();
   });
   if (options.takesJobs !== false) {

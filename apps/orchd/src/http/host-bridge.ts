@@ -16,6 +16,8 @@ interface Origin {
   readonly url: string;
   /** The inner server responds with this error instead of running a route. */
   readonly problem?: Error | undefined;
+  /** Whether the application has parsed the body, which may have rounded its numbers. */
+  readonly wasParsed?: boolean;
 }
 
 interface Message extends Origin {
@@ -142,13 +144,15 @@ function takeOver(reply: NodeResponse): ServerResponse {
 }
 
 /** A body that the framework has parsed is serialized again, so that the same rules apply to it as to any other. */
-function contentOf(request: IncomingMessage, parsed: unknown): Pick<Message, 'headers' | 'body' | 'problem'> {
+function contentOf(request: IncomingMessage, parsed: unknown): Pick<Message, 'headers' | 'body' | 'problem' | 'wasParsed'> {
   const headers = { host: request.headers[':authority'] as string | undefined, ...request.headers };
   if (!request.readableEnded) return { headers, body: request };
   if (!request.readableDidRead) return { headers, body: null };
   if (parsed === undefined) return { headers, body: null, problem: new Error(BODY_IS_GONE) };
-  const bytes = Buffer.isBuffer(parsed) ? parsed : Buffer.from(isRawText(request, parsed) ? parsed : JSON.stringify(parsed));
-  return { headers: { ...headers, 'content-length': bytes.length, 'content-encoding': undefined }, body: Readable.from(bytes) };
+  const isRaw = Buffer.isBuffer(parsed) || isRawText(request, parsed);
+  const bytes = Buffer.from(isRaw ? parsed : JSON.stringify(parsed));
+  const sent = { ...headers, 'content-length': bytes.length, 'content-encoding': undefined };
+  return { headers: sent, body: Readable.from(bytes), wasParsed: !isRaw };
 }
 
 /** A string is either the unparsed body or a parsed JSON string, such as the value of a signal. Only the latter had room for its quotes. */

@@ -4,6 +4,13 @@ import { printParseErrorCode, visit } from 'jsonc-parser';
 import { isUtf8 } from 'node:buffer';
 import { safeParse } from 'secure-json-parse';
 
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** The API needs the original digits to detect an integer that parsing has rounded. */
+    rawBody: Buffer | undefined;
+  }
+}
+
 /** Parsing this many parts blocks all other requests for 0.25 s, or 1.5 s in the worst case. */
 const MAX_PARTS = 1_000_000;
 const [QUOTE, BACKSLASH, COLON, OPEN_ARRAY, OPEN_OBJECT] = [...'"\\:[{'].map((character) => character.charCodeAt(0));
@@ -18,10 +25,12 @@ export function acceptOnlyJson(server: FastifyInstance): void {
     if (headers['content-type']?.includes(';')) headers['content-type'] = headers['content-type'].split(';', 1)[0];
     done();
   });
+  server.decorateRequest('rawBody');
   server.removeAllContentTypeParsers();
-  server.addContentTypeParser('application/json', { parseAs: 'buffer' }, ({ headers }, body, done) => {
+  server.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body, done) => {
+    request.rawBody = body as Buffer;
     try {
-      done(null, parse(body as Buffer, headers['content-encoding']));
+      done(null, parse(body as Buffer, request.headers['content-encoding']));
     } catch (error) {
       done(error as Error);
     }

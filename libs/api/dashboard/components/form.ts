@@ -31,19 +31,6 @@ export function invalidField(name: string, problem: string): ApiError {
   return new ApiError(400, 'invalid_argument', problem, { [name]: problem });
 }
 
-/** Parses the text of a field, or throws an error that the form shows next to it. */
-export function parseJson(name: string, text: string): unknown {
-  try {
-    return JSON.parse(text, (_key, value: unknown, { source = '' }: { source?: string } = {}) => {
-      const isRounded = /^-?\d{16,}$/.test(source) && source !== String(value);
-      if (isRounded) throw invalidField(name, `${source.slice(0, 40)} would be rounded. Write it as a string.`);
-      return value;
-    });
-  } catch (error) {
-    throw error instanceof ApiError ? error : invalidField(name, `This is not valid JSON: ${(error as Error).message}`);
-  }
-}
-
 export async function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
   const dialog = dialogElement();
   const masked = new Set(fields.filter((field) => field.masked !== undefined));

@@ -1,6 +1,7 @@
 import type { ScheduleDto, ScheduleRequestDto, ScheduleTimingDto } from '@orchd/api';
 import { escapeControls } from '@orchd/api/display';
 import { ApiError } from './api.js';
+import { parseJson } from './parse-json.js';
 
 /** The values of the schedule form's fields. */
 export type Draft = Record<
@@ -56,7 +57,7 @@ export function requestOf(draft: Draft, before: ScheduleDto | null): ScheduleReq
   return {
     type,
     queue: queue || undefined,
-    payload: parsed(payload),
+    payload: payload === '' ? undefined : parseJson('payload', payload),
     overlap: draft.overlap === 'skip' ? 'skip' : undefined,
     priority: wholeNumber(draft, 'priority'),
     max_runs: wholeNumber(draft, 'max_runs'),
@@ -78,21 +79,6 @@ export function requestOf(draft: Draft, before: ScheduleDto | null): ScheduleReq
 function wholeNumber(draft: Draft, name: keyof Draft): number | undefined {
   if (/^\d{0,15}$/.test(draft[name])) return draft[name] === '' ? undefined : Number(draft[name]);
   throw new ApiError(400, 'invalid_argument', `${name} must be a whole number`, { [name]: 'must be a whole number' });
-}
-
-function parsed(payload: string): unknown {
-  try {
-    return payload === '' ? undefined : JSON.parse(payload, finite);
-  } catch (error) {
-    const problem = `is not valid JSON: ${(error as Error).message}`;
-    throw new ApiError(400, 'invalid_argument', problem, { payload: problem });
-  }
-}
-
-/** Rejects numbers that overflow, because they would be sent as null. */
-function finite(name: string, value: unknown): unknown {
-  if (value === Infinity || value === -Infinity) throw new Error(`the number ${name} is too large`);
-  return value;
 }
 
 /** Maps the field errors of a response to the fields of the form. */

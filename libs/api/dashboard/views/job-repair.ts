@@ -3,7 +3,8 @@ import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orc
 import { escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
-import { invalidField, openForm, parseJson, type Field } from '../components/form.js';
+import { invalidField, openForm, type Field } from '../components/form.js';
+import { parseJson } from '../data/parse-json.js';
 import { dateTime, jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
 import { ApiError, call, pathOf } from '../data/api.js';

@@ -2,7 +2,8 @@ import type { JobDto, TimelineChildDto, TimelineChildrenDto, TimelineEntryDto } 
 import { childLabel, entryText, timelineScale } from '@orchd/api/display';
 import { actionButton, button, heading, html, icon, nothing, stateMark, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
-import { openForm, parseJson } from '../components/form.js';
+import { openForm } from '../components/form.js';
+import { parseJson } from '../data/parse-json.js';
 import { clock, count, dateTime, duration, errorSummary, fromNow, shortId } from '../components/format.js';
 import { STATES } from '../components/states.js';
 import { linkTo, withJob } from '../data/address.js';

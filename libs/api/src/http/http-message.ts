@@ -8,6 +8,8 @@ export interface HttpRequest<Param extends string = never> {
   readonly params: Readonly<Record<Param, string>>;
   readonly query: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
+  /** The body as the client sent it. The service keeps it, and so does an application with Nest's option `rawBody`. */
+  readonly rawBody?: Buffer | string | undefined;
   /** Only Fastify has this field. An Express request is the Node request itself. */
   readonly raw?: IncomingMessage;
 }
@@ -22,6 +24,14 @@ export interface HttpReply {
   /** Only Fastify has these two methods. */
   hijack?(): unknown;
   getHeaders?(): OutgoingHttpHeaders;
+}
+
+export function isRead({ method }: HttpRequest): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+export function sendsJson({ headers }: HttpRequest): boolean {
+  return /^application\/json\s*(;|$)/i.test(headers['content-type'] ?? '');
 }
 
 export function nodeRequest(request: HttpRequest): IncomingMessage {

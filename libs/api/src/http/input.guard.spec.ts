@@ -1,6 +1,10 @@
-import { startApi } from '../api.fixture.js';
+import { ExpressAdapter } from '@nestjs/platform-express';
+import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { request } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { startApi, type TestApi } from '../api.fixture.js';
 
-it('reports a number that may have been rounded in each response, and once for each route in the log', async () => {
+it('warns about a large number in each response, and once for each route in the log, if the application keeps no raw body', async () => {
   const logged: string[] = [];
   const logger = { log: () => undefined, error: () => undefined, warn: (message: string) => logged.push(message) };
   const { app, url } = await startApi({ token: 'the-secret-for-everything' }, { logger });
@@ -24,4 +28,58 @@ it('reports a number that may have been rounded in each response, and once for e
   } finally {
     await app.close();
   }
+});
+
+describe.each([
+  ['Fastify', () => new FastifyAdapter()],
+  ['Express', () => new ExpressAdapter()],
+])('with a raw body on %s', (_name, adapter) => {
+  const LONG = '1234567890123456789';
+  let api: TestApi;
+  beforeAll(async () => {
+    api = await startApi({ guards: [] }, { adapter: adapter(), rawBody: true });
+  });
+  afterAll(() => api.app.close());
+
+  /** Sends the body in chunks. Unlike `fetch`, this also allows a body in a GET. */
+  const send = (method: string, path: string, body: string): Promise<object> =>
+    new Promise((resolve, reject) => {
+      const headers = { 'content-type': 'application/json', 'transfer-encoding': 'chunked' };
+      request(api.url + path, { method, headers, agent: false }, (response) => {
+        const head = { status: response.statusCode, warning: response.headers['orchd-warning'] ?? null };
+        resolve(json(response).then((answer) => ({ ...(answer as object), ...head })));
+      })
+        .on('error', reject)
+        .end(body);
+    });
+
+  it.each([
+    ['POST', '/jobs', `{"type":"t","payload":{"id":${LONG}}}`, 'payload.id'],
+    ['POST', '/jobs', `{"type":"t","children":[{"type":"t","payload":${LONG}}]}`, 'children[0].payload'],
+    ['POST', '/jobs/batch', `{"jobs":[{"type":"t"},{"type":"t","payload":[${LONG}]}]}`, 'jobs[1].payload[0]'],
+    ['PUT', '/schedules/s', `{"type":"t","every_ms":60000,"payload":${LONG}}`, 'payload'],
+    ['PATCH', '/jobs/a', `{"payload":${LONG}}`, 'payload'],
+    ['POST', '/jobs/a/start-over', `{"payload":${LONG}}`, 'payload'],
+    ['POST', '/jobs/a/signals/paid', `[${LONG}]`, 'body[0]'],
+  ])('%s %s rejects the integer in %s', async (method, path, body, field) => {
+    expect(await send(method, path, body)).toMatchObject({ status: 400, fields: { [field]: expect.stringContaining('rounded') } });
+  });
+
+  it('accepts floats and exact integers without a warning, and any result of a worker', async () => {
+    const job = `{"id":"w","type":"w","payload":[1e21,${LONG}.0,1000000000000000000]}`;
+    expect(await send('POST', '/jobs', job)).toMatchObject({ status: 201, warning: null });
+    const { body } = await api.call<{ jobs: { epoch: number }[] }>('POST', '/work/claim', {}, { queue: 'default', types: ['w'] });
+    const ack = `{"id":"w","epoch":${body.jobs[0]!.epoch},"result":${LONG}}`;
+    expect(await send('POST', '/work/ack', ack)).toMatchObject({ status: 200, warning: expect.stringContaining('result') });
+  });
+
+  it.each([
+    ['GET', '/stats'],
+    ['POST', '/queues/q/resume'],
+  ])('%s %s accepts only an empty body', async (method, path) => {
+    for (const body of ['{}', '[]', '{}\n']) expect(await send(method, path, body)).toMatchObject({ status: 200 });
+    for (const body of ['{"a":1}', '[1]', `{"a":"${'x'.repeat(90_000)}"}`]) {
+      expect(await send(method, path, body)).toMatchObject({ status: 400, code: 'invalid_argument' });
+    }
+  });
 });

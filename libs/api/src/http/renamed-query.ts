@@ -2,15 +2,14 @@ import type { HttpRequest } from './http-message.js';
 
 /**
  * Returns the query with the declared parameters that the application has renamed, such as `olderThanMs`, under their original names.
- * Losing a filter would widen a bulk action. Changed values and removals are kept, because they may restrict the call on purpose.
+ * Losing a filter would widen a bulk action. Changed values are kept, because they may restrict the call on purpose.
  */
 export function undoRenaming({ url, query }: HttpRequest, declared: ReadonlyMap<string, unknown>): HttpRequest['query'] {
   const unknown = Object.keys(query).filter((key) => !declared.has(key));
   if (unknown.length === 0) return query;
   const sent = sentQuery(url);
   const restored = { ...query };
-  // Some query parsers accept a list as `name[]` or `name[0]`.
-  const names = new Set(Array.from(sent.keys(), (key) => key.split('[', 1)[0]));
+  const names = sentNames(url);
   for (const name of declared.keys()) {
     if (!names.has(name) || query[name] !== undefined) continue;
     const renamed = unknown.find((key) => !names.has(key) && withoutCase(key) === withoutCase(name));
@@ -24,8 +23,12 @@ export function undoRenaming({ url, query }: HttpRequest, declared: ReadonlyMap<
   return restored;
 }
 
-/** Returns the parameters as the client has sent them. */
-export function sentQuery(url: string): URLSearchParams {
+/** Returns the names of the parameters that the client has sent. Some query parsers accept a list as `name[]` or `name[0]`. */
+export function sentNames(url: string): Set<string> {
+  return new Set(Array.from(sentQuery(url).keys(), (key) => key.split('[', 1)[0]!));
+}
+
+function sentQuery(url: string): URLSearchParams {
   return new URLSearchParams(/\?(.*)/.exec(url)?.[1]);
 }
 

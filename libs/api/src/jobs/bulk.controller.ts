@@ -1,4 +1,4 @@
-import { Get, Logger, Post, Req } from '@nestjs/common';
+import { Get, Post, Req } from '@nestjs/common';
 import { QueueService, type BulkAction, type BulkActionError, type BulkFilter, type BulkReport, type SkipReason } from '@orchd/queue';
 import { hasCode, type JobState } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
@@ -7,9 +7,8 @@ import { BulkQueryDto } from './query.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { toJobFilter } from './job-search.js';
 import { Operation } from '../http/operation.js';
-import { sentQuery } from '../http/renamed-query.js';
 import { SKIP_DESCRIPTIONS } from '../display/index.js';
-import { dtoFields, readQuery } from '../validation/dto-check.js';
+import { readQuery } from '../validation/dto-check.js';
 
 /** A step is short enough for any proxy and for a progress bar. */
 const STEP_MS = 2000;
@@ -17,8 +16,6 @@ const STEP_MS = 2000;
 /** Runs bulk actions in steps. The server keeps no state between them, so each step can go to another process. */
 @ApiController('bulk', { tag: 'Jobs' })
 export class BulkController {
-  readonly #reported = new Set<string>();
-
   constructor(private readonly queue: QueueService) {}
 
   /** Count the jobs that a bulk action would change. Repeat the request with `next_cursor` and `as_of` until `next_cursor` is null. */
@@ -43,8 +40,8 @@ export class BulkController {
 
   /** @param changed receives the ids of the changed jobs. It is null for a dry run. */
   async #step(http: HttpRequest<'action'>, changed: string[] | null): Promise<BulkStepDto> {
-    const query = readQuery(BulkQueryDto, http);
-    this.#warnIfRemoved(http, query);
+    // A dry run must select the same jobs as the action.
+    const query = readQuery(BulkQueryDto, http, true);
     const fields = { ...toJobFilter(query), states: query.state?.split(',') as JobState[] | undefined, olderThanMs: query.older_than_ms };
     const filter: BulkFilter = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
     const stop = new AbortController();
@@ -66,18 +63,6 @@ export class BulkController {
       },
     });
     return toStepDto(report);
-  }
-
-  /** The application may have removed a parameter on purpose, so the action still runs. */
-  #warnIfRemoved({ url }: HttpRequest, query: BulkQueryDto): void {
-    for (const name of sentQuery(url).keys()) {
-      if (!dtoFields(BulkQueryDto).has(name) || Reflect.get(query, name) !== undefined || this.#reported.has(name)) continue;
-      this.#reported.add(name);
-      new Logger('HTTP').warn(
-        `The application has removed the parameter ${name} from a bulk action, which may therefore select more jobs. ` +
-          "If that is not intended, make the interceptor or middleware skip orchd's routes",
-      );
-    }
   }
 }
 

@@ -1,7 +1,7 @@
 import { Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from '../http/api-controller.js';
-import type { HttpReply, HttpRequest } from '../http/http-message.js';
+import { sendsJson, type HttpReply, type HttpRequest } from '../http/http-message.js';
 import { HttpProblem } from '../http/http-problem.js';
 import { Operation } from '../http/operation.js';
 import { idempotencyKey } from './job-headers.js';
@@ -37,10 +37,10 @@ export class SignalsController {
   }
 }
 
-/** An application's own parsers may turn an empty body into `{}`, accept a form, or leave the body unread. */
-function valueOf({ headers, body }: HttpRequest): unknown {
-  const { 'content-type': type, 'content-length': length, 'transfer-encoding': encoding } = headers;
+/** An application's own parsers may turn an empty body into `{}`, or accept a form. */
+function valueOf(http: HttpRequest): unknown {
+  const { 'content-type': type, 'content-length': length, 'transfer-encoding': encoding } = http.headers;
   if (length === '0' || (type ?? length ?? encoding) === undefined) return undefined;
-  if (/^application\/json\s*(;|$)/i.test(type ?? '') && (body !== undefined || length === undefined)) return body;
+  if (sendsJson(http)) return http.body;
   throw new HttpProblem('unsupported_media_type', 'the content type must be application/json');
 }

@@ -1,8 +1,8 @@
 import { counterpartOf } from '@orchd/storage/internal';
 import { getMetadataStorage, isInt, max, maxLength, min, ValidateBy, type ValidatorConstraintInterface } from 'class-validator';
-import type { HttpRequest } from '../http/http-message.js';
+import { isRead, type HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';
-import { undoRenaming } from '../http/renamed-query.js';
+import { sentNames, undoRenaming } from '../http/renamed-query.js';
 import {
   assertValid,
   decoratorSchema,
@@ -129,12 +129,20 @@ export function readBody<T extends object>(dto: DtoClass<T>, { body }: HttpReque
   return body as T;
 }
 
-/** Returns the query parameters that the class declares, with integers parsed. `InputGuard` handles all other parameters. */
-export function readQuery<T extends object>(dto: DtoClass<T>, request: HttpRequest): T {
+/**
+ * Returns the query parameters that the class declares, with integers parsed. `InputGuard` handles all other parameters.
+ *
+ * @param needsAll rejects the request if the application has removed a parameter, because the call could then change more than the client
+ * has asked for.
+ */
+export function readQuery<T extends object>(dto: DtoClass<T>, request: HttpRequest, needsAll = !isRead(request)): T {
+  const required = needsAll ? sentNames(request.url) : undefined;
   const query = undoRenaming(request, dtoFields(dto));
   const values: Record<string, unknown> = {};
   for (const [name, { schema }] of dtoFields(dto)) {
     const value = query[name];
+    if (value === undefined && required?.has(name))
+      throw invalidField(name, "was removed by the application, whose interceptors and middleware must skip orchd's routes");
     if (value === undefined) continue;
     if (schema.type === 'array') {
       values[name] = [value].flat();
