@@ -254,14 +254,23 @@ it('sets the options of a schedule, warns when it drops them, and lists schedule
 
 it('warns about input that does not mean what it appears to mean', async () => {
   const service = await orchd.shared();
-  const run = speaker(service, { ORCHD_API_TOKN: TOKEN });
+  const run = speaker(service);
   const first = ['{"work_ms":7}', '--cron', '0 3 * * *', '--zone', 'Europe/Berlin', '--meta', 'a=b', '--missed', '3'];
-  expect((await run('schedules', 'set', 'nightly', 'simulated', ...first)).stderr).toMatch(/^.*did you mean ORCHD_API_TOKEN\?\n$/);
-  const { code, stderr } = await run('schedules', 'set', 'nightly', 'simulated', '{}', '--every', '3600000');
+  expect((await run('schedules', 'set', 'nightly', 'simulated', ...first)).stderr).toBe('');
+  const { code, stderr } = await run('schedules', 'set', 'nightly', 'simulated', '{}', '--every', '1h');
   expect(code).toBe(0);
-  expect(stderr).toContain('--every 3600000 has no unit');
   expect(stderr).toContain('dropped: --zone Europe/Berlin; --missed 3; --meta a=b\n');
   expect((await run('enqueue', 'simulated', '--at', '2020-01-01T00:00:00Z')).stderr).toContain('--at is in the past');
+});
+
+it.each([
+  [['--older-than', '6M'], {}, 'months or minutes'],
+  [['--older-than', '30'], {}, '--older-than 30 has no unit'],
+  [['--url', ''], {}, '--url is empty'],
+  [[], { ORCHD_API_TOKN: TOKEN }, 'resembles ORCHD_API_TOKEN'],
+])('rejects the ambiguous input %j %j', async (flags, env, cause) => {
+  const run = speaker(await orchd.shared(), env);
+  expect(await run('jobs', 'delete', '--all', '--dry-run', ...flags)).toMatchObject({ code: 78, stderr: expect.stringContaining(cause) });
 });
 
 it.each([`printf '"Zo\\xeb"' | "$0" "$@" -`, `"$0" "$@" $'"Zo\\xeb"'`])('rejects a payload that is not UTF-8: %s', async (script) => {

@@ -1,6 +1,7 @@
 import { expect, it } from '@jest/globals';
 import type { ErrorGroupDto, ListedJobDto, ProcessDto, QueueDto } from '@orchd/api';
 import { linkTo, listWith, readAddress } from './data/address.js';
+import { timingOf, type Draft } from './data/schedule-draft.js';
 import { toChanges } from './views/audit.js';
 import { findFailureStart } from './components/charts.js';
 import { groupJobs } from './views/job-actions.js';
@@ -361,4 +362,12 @@ it("reports the type whose long runs hold most of a late queue's workers", () =>
   );
   expect(textWith(run('sync', 50), run('send', 0), run('send', 0))).not.toContain('running');
   expect(textWith(run('sync', 50, { queue: 'other' }), run('sync', 50, { owner: 'lost' }))).not.toContain('running');
+});
+
+it('rejects the unit M in a rate and in an interval, because it can mean months', () => {
+  const problem = expect.stringContaining('months or minutes');
+  expect(() => parseOverride({ workers: '', rate: '10/M', max_active: '' })).toThrow(
+    expect.objectContaining({ fields: { rate: problem } }),
+  );
+  expect(() => timingOf({ when: 'every 6M' } as Draft)).toThrow(expect.objectContaining({ fields: { when: problem } }));
 });

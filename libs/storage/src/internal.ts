@@ -46,6 +46,8 @@ export { BadSetting, environmentName, missingUrlFileWarning, readVariable, withF
 export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';
 export { FSYNC_MODES, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, POSTGRES_DURABILITIES, STORAGE_KINDS } from './settings/storage.settings.js';
+export { isServiceLink, isSet, misspelledVariables, misspellingOf, namesOf } from './settings/misspelled-variables.js';
+export { checkExpanded } from './settings/setting-slips.js';
 export { unusedSettingWarnings } from './settings/unused-settings.js';
 export { unfinishedMove } from './moving/unfinished-moves.js';
 export { isFilling, memoryWarning } from './contract/memory-warning.js';

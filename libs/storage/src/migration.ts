@@ -14,6 +14,7 @@ import { StorageCopy } from './moving/storage-copy.js';
 import { describeStorage, migratedError, type MigratedMarker, type StorageSite } from './moving/storage-site.js';
 import { createAdapter, locateStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
 import { recordMove, unfinishedMove } from './moving/unfinished-moves.js';
+import { refuseMisspelledVariables, requireStorageChoice } from './settings/mistaken-settings.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './settings/storage.settings.js';
 
 export { migratePostgres, OrchdError, postgresMigrationScript };
@@ -60,6 +61,8 @@ const CONNECT_TIMEOUT_MS = 5000;
  */
 export async function migrate(migration: Migration<string | PlaceSettings>): Promise<MigrationReport> {
   const { force = false, onProgress, warn = () => undefined } = migration;
+  requireStorageChoice(migration.to);
+  refuseMisspelledVariables({ ...placeOf(migration.from), ...migration.to });
   const settings = resolveStorageSettings({ ...migration.to, shareDataDir: false });
   const to = describeStorage(settings);
   const target = await createAdapter(settings, { lockWaitMs: 0, warn });
@@ -134,11 +137,16 @@ export function unmark(options: Pick<Migration<string | PlaceSettings>, 'from' |
   });
 }
 
+function placeOf(source: string | PlaceSettings): PlaceSettings {
+  return typeof source === 'string' ? { storage: 'wal', dataDir: source } : source;
+}
+
 async function withSource<T>(
   { from: given, force, warn }: Parameters<typeof unmark>[0],
   work: (opened: { source: StorageAdapter; site: StorageSite; from: string; origin: ResolvedStorageSettings }) => Promise<T>,
 ): Promise<T> {
-  const origin = resolveStorageSettings(typeof given === 'string' ? { storage: 'wal', dataDir: given } : given);
+  requireStorageChoice(placeOf(given));
+  const origin = resolveStorageSettings(placeOf(given));
   const from = describeStorage(origin);
   const site = await locateStorage(origin, new AbortController().signal, warn);
   // This rejects a mistyped location, which opening would create.

@@ -7,7 +7,10 @@ import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contrac
 import { encryptedStorage } from './encryption/encrypted-storage.js';
 import { watchForForgottenKeys } from './encryption/forgotten-keys.js';
 import { readVariable } from './settings/setting-text.js';
+import { refuseMisspelledVariables, requireStorageChoice } from './settings/mistaken-settings.js';
+import { checkExpanded } from './settings/setting-slips.js';
 import {
+  refuseUnknownSettings,
   resolveEncryptionKeys,
   resolveLockWait,
   resolveStorageSettings,
@@ -42,9 +45,12 @@ export async function createStorageFor(owner: string, settings: StorageSettings)
 
 async function createPlainStorage(owner: string, settings: StorageSettings): Promise<StorageAdapter> {
   const { adapter, lockWaitMs, force, clock, warn, onReplay, ...place } = settings;
+  refuseUnknownSettings(owner, place);
+  refuseMisspelledVariables(settings);
+  requireStorageChoice(settings);
   // A custom adapter can extend its own copy of orchd, so it need not be an instance of this `StorageAdapter`.
   if (adapter !== undefined) return adapter;
-  const resolved = resolveStorageSettings(place, process.env, owner);
+  const resolved = resolveStorageSettings(place);
   const storage = await createAdapter(resolved, settings);
   // Tests select `memory`, and the service of a `remote` storage can be using any of the other locations.
   if (warn !== undefined && resolved.storage !== 'memory' && resolved.storage !== 'remote')
@@ -61,6 +67,7 @@ export async function createAdapter(resolved: ResolvedStorageSettings, settings:
       return new MemoryStorageAdapter({ clock });
     }
     case 'wal': {
+      checkExpanded('ORCHD_DATA_DIR', dataDir);
       const options = { dir: dataDir, fsync, segmentBytes: walSegmentBytes, force, warn, onReplay };
       if (resolved.shareDataDir) {
         const { SharedDirectoryAdapter } = await import('./adapters/wal/sharing/shared-directory.adapter.js');
@@ -142,6 +149,7 @@ export async function migratePostgres(
   settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword' | 'credentials'> = {},
   grantTo?: string,
 ): Promise<SchemaMigration> {
+  refuseMisspelledVariables(settings);
   const { url, schema, password, logins } = postgresOptions(resolveStorageSettings(settings));
   const { migrateSchema } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
   return migrateSchema({ url: checkPostgresUrl(url), schema, password, logins }, grantTo);

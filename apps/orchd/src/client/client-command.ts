@@ -1,5 +1,4 @@
-import leven from 'leven';
-import { bareText, environmentText, withBareNames } from '@orchd/storage/settings';
+import { bareText, environmentText, misspelledVariables, withBareNames } from '@orchd/storage/settings';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { print, warn } from '../cli/output.js';
@@ -37,8 +36,6 @@ export function clientCommand(command: Command, action: ClientAction): Command {
 }
 
 const DEFAULT_URL = 'http://127.0.0.1:8080';
-const VARIABLES = ['ORCHD_URL', 'ORCHD_API_TOKEN', 'ORCHD_API_TOKEN_FILE'];
-const MAX_TYPOS = 2;
 
 export interface ConnectionFlags {
   readonly url?: string;
@@ -48,15 +45,19 @@ export interface ConnectionFlags {
 /** Creates the client that the flags and the environment describe, and warns about whatever in them has no effect. */
 function connect(flags: ConnectionFlags, variables: NodeJS.ProcessEnv): ServiceClient {
   const env = withBareNames(variables);
-  const address = bareText(flags.url ?? environmentText(env, 'ORCHD_URL') ?? '');
-  const url = parseUrl(address || DEFAULT_URL, flags.url === undefined ? 'ORCHD_URL' : '--url');
+  const [misspelled] = misspelledVariables(env, [
+    { name: 'ORCHD_URL', isGiven: flags.url !== undefined },
+    { name: 'ORCHD_API_TOKEN', secret: true, isGiven: flags.token !== undefined },
+  ]);
+  if (misspelled) throw new UsageError(`${misspelled.name}: ${misspelled.problem}`);
+  const address = flags.url ?? environmentText(env, 'ORCHD_URL');
+  const url = parseUrl(bareText(address ?? DEFAULT_URL), flags.url === undefined ? 'ORCHD_URL' : '--url');
   const token = parseToken(flags.token ?? environmentText(env, 'ORCHD_API_TOKEN', true) ?? '');
   const hasLogin = url.username !== '' || url.password !== '';
 
   shadowedVariables(env, 'ORCHD_URL', '--url', flags.url).forEach(warn);
   shadowedVariables(env, 'ORCHD_API_TOKEN', '--token', flags.token).forEach(warn);
-  misspelledVariables(env).forEach(warn);
-  if (address === '') defaultAddressWarnings(flags, env).forEach(warn);
+  if (address === undefined) defaultAddressWarnings(env).forEach(warn);
   if (hasLogin && token !== '') warn('the user name and password in the URL have no effect, because the API token is sent instead');
 
   const base = `${url.origin}${url.pathname.replace(/\/+$/, '')}`;
@@ -66,6 +67,7 @@ function connect(flags: ConnectionFlags, variables: NodeJS.ProcessEnv): ServiceC
 
 /** No message repeats the URL, because it may contain a password. A missing scheme means http. */
 function parseUrl(text: string, source: string): URL {
+  if (text === '') throw new UsageError(`${source} is empty. Set it to the address of the service, or remove it to use ${DEFAULT_URL}`);
   const absolute = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`;
   const url = URL.canParse(absolute) ? new URL(absolute) : null;
   // The dashboard keeps its view in the fragment.
@@ -95,19 +97,9 @@ function basicAuthorization({ username, password }: URL): string {
   return `Basic ${Buffer.from(bytes, 'latin1').toString('base64')}`;
 }
 
-function misspelledVariables(env: NodeJS.ProcessEnv): string[] {
-  return Object.keys(env).flatMap((name) => {
-    if (!/^orchd?[_-]/i.test(name) || VARIABLES.includes(name)) return [];
-    const meant = VARIABLES.find((known) => leven(name.toUpperCase(), known) <= MAX_TYPOS);
-    return meant === undefined ? [] : [`${name} has no effect; did you mean ${meant}?`];
-  });
-}
-
 /** A command that falls back to the default address may act on the wrong service. */
-function defaultAddressWarnings(flags: ConnectionFlags, env: NodeJS.ProcessEnv): string[] {
+function defaultAddressWarnings(env: NodeJS.ProcessEnv): string[] {
   const fallback = `this command connects to ${DEFAULT_URL}`;
-  if (flags.url !== undefined) return [`--url is empty, so ${fallback}`];
-  if (env.ORCHD_URL !== undefined) return [`ORCHD_URL is empty, so ${fallback}`];
   const serviceSettings = { ORCHD_PORT: /^(8080$|tcp:)/, ORCHD_HOST: /^(127\.0\.0\.1|0\.0\.0\.0|localhost|::)$/ };
   return Object.entries(serviceSettings)
     .filter(([name, matchesDefault]) => env[name] && !matchesDefault.test(bareText(env[name])))

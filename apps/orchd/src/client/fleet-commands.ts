@@ -76,5 +76,5 @@ function rate(value: string, flag: string): QueueOverrideDto['rate'] {
   if (bareText(value) === NONE) return null;
   const [, jobs, period] = /^(\d+)\/(.+)$/.exec(bareText(value)) ?? [];
   if (jobs === undefined || period === undefined) throw new UsageError(`${flag} must be a rate such as 10/1s or 500/1m, or ${NONE}`);
-  return { jobs: positiveNumber(jobs, flag), per_ms: duration(/^[a-z]+$/.test(period) ? `1${period}` : period, flag) };
+  return { jobs: positiveNumber(jobs, flag), per_ms: duration(/^[a-z]+$/i.test(period) ? `1${period}` : period, flag) };
 }

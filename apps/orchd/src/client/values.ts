@@ -1,4 +1,4 @@
-import { bareText, durationMs } from '@orchd/storage/settings';
+import { BadSetting, bareText, durationMs } from '@orchd/storage/settings';
 import { Option, type Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { warn } from '../cli/output.js';
@@ -54,9 +54,15 @@ export const positiveNumber: ValueParser<number> = (value, flag) => {
 /** Returns milliseconds. */
 export const duration: ValueParser<number> = (value, flag) => {
   const text = bareText(value);
-  const ms = durationMs(text);
+  let ms: number;
+  try {
+    ms = durationMs(text);
+  } catch (error) {
+    throw error instanceof BadSetting ? new UsageError(`${flag} ${error.message}`) : error;
+  }
   if (Number.isNaN(ms)) throw new UsageError(`${flag} must be a duration such as 30s, 5m or 2h`);
-  if (/^[1-9]\d*$/.test(text)) warn(`${flag} ${text} has no unit, so it means ${text} milliseconds; write ${text}s for seconds`);
+  if (/^[1-9]\d*$/.test(text))
+    throw new UsageError(`${flag} ${text} has no unit. Write ${text}ms, ${text}s, ${text}m, ${text}h or ${text}d`);
   return Math.round(ms);
 };
 

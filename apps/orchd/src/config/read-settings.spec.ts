@@ -116,8 +116,8 @@ describe('settings', () => {
   it.each(Object.values(SETTING_TABLE).flatMap(({ flag, default: preset }) => (flag === 'api-token' ? [] : [[flag, preset]])))(
     '--%s accepts its own default, as a flag and from the environment',
     (flag, preset) => {
-      expect(problems([`--${flag}=${preset}`])).toEqual([]);
-      expect(problems([], { [environmentName(flag)]: preset })).toEqual([]);
+      expect(problems([`--${flag}=${preset}`], { ORCHD_STORAGE: 'wal' })).toEqual([]);
+      expect(problems([], { ORCHD_STORAGE: 'wal', [environmentName(flag)]: preset })).toEqual([]);
     },
   );
 
@@ -270,11 +270,34 @@ describe('a loosely written value', () => {
   });
 
   it('is found even if a byte order mark precedes the variable name', () => {
-    for (const noise of ['\ufeff', '\n', ' \t', '\n# a comment\n', '\nexport ']) {
+    for (const noise of ['\ufeff', '\n', ' \t', '\n# a comment\n', '\nexport ', 'set ', '$env:']) {
       expect(settings([], { [`${noise}ORCHD_WORKERS`]: '8' }).workers).toBe(8);
       expect(settings([], { ORCHD_WORKERS: '4', [`${noise}ORCHD_WORKERS`]: '8' }).workers).toBe(4);
     }
     expect(settings([], { '\n# ORCHD_WORKERS': '8' }).workers).not.toBe(8);
+  });
+});
+
+describe('an ambiguous setting', () => {
+  it.each([
+    ['--redact a;b', /^--redact .*quote or a separator/],
+    ['--redact "a","b"', /^--redact .*quote or a separator/],
+    ['--redact “a”', /^--redact .*quote or a separator/],
+    ['--redact a --redact b', /^--redact .*more than once/],
+    ['--postgres-url postgres://db/jobs', /^--postgres-url .*no storage is selected/],
+    ['--remote-url http://orchd', /^--remote-url .*no storage is selected/],
+    ['--keep-dead-ms 6M', /^--keep-dead-ms .*months or minutes/],
+    ['--lock-wait 1M', /^--lock-wait .*months or minutes/],
+    ['--queues mail@1000/1M', /^--queues .*months or minutes/],
+    ['--queues mail@10/60', /^--queues .*Write 60s or 60ms/],
+    ['--data-dir ~/no-such-directory', /^--data-dir .*not expanded/],
+    ['--handlers $HOME/handlers', /^--handlers .*not expanded/],
+  ])('is rejected with its cause: %s', (line, expected) => {
+    expect(problems(line.split(' '))).toEqual([expect.stringMatching(expected)]);
+  });
+
+  it('is accepted if the selected storage does not use it', () => {
+    expect(problems(['--storage', 'redis', '--data-dir', '~/jobs', '--postgres-url', 'postgres://db/jobs'])).toEqual([]);
   });
 });
 
@@ -289,8 +312,10 @@ describe('a secret in a file', () => {
 
   it('is read like the value of its variable, without the trailing newline', () => {
     expect(settings([], { ORCHD_API_TOKEN_FILE: file('\ufeffa-token-in-a-file\r\n') }).apiTokens).toEqual(['a-token-in-a-file']);
-    expect(settings([], { ORCHD_REDIS_URL_FILE: file('redis://:pw@host\n') }).redisUrl).toBe('redis://:pw@host');
-    expect(settings([], { ORCHD_POSTGRES_URL_FILE: file('postgres://me:pw@host/db\n') }).postgresUrl).toBe('postgres://me:pw@host/db');
+    expect(settings([], { ORCHD_STORAGE: 'redis', ORCHD_REDIS_URL_FILE: file('redis://:pw@host\n') }).redisUrl).toBe('redis://:pw@host');
+    expect(settings(['--storage', 'postgres'], { ORCHD_POSTGRES_URL_FILE: file('postgres://me:pw@host/db\n') }).postgresUrl).toBe(
+      'postgres://me:pw@host/db',
+    );
     expect(settings(['--api-token', 'a-token-of-a-flag'], { ORCHD_API_TOKEN_FILE: '/nowhere' }).apiTokens).toEqual(['a-token-of-a-flag']);
   });
 
@@ -310,6 +335,14 @@ describe('a secret in a file', () => {
   ])('is rejected in %s if it is not UTF-8', (variable, bytes) => {
     expect(problems([], { [variable]: file(bytes) })).toEqual([expect.stringContaining('Save it as UTF-8')]);
   });
+
+  it.each(['ORCHD_POSTGRES_URL_FILE', 'ORCHD_REMOTE_URL_FILE', 'ORCHD_REDIS_SENTINEL_PASSWORD_FILE'])(
+    'is rejected in %s if it has two lines',
+    (name) => {
+      const found = problems(['--storage', 'wal'], { [name]: file('postgres://db/jobs\nold\n') });
+      expect(found).toEqual([`${name}: names a file with several lines. Keep only the value`]);
+    },
+  );
 
   it('is rejected if it is invalid, without being printed, rather than serving without a token', () => {
     const refused = (env: NodeJS.ProcessEnv) => problems([], env);
@@ -334,9 +367,8 @@ describe('an unknown variable', () => {
   };
 
   it.each([
-    ['ORCHD_WORKRES', 'ORCHD_WORKERS'],
-    ['orchd_port', 'ORCHD_PORT'],
-    ['ORCHD_DATADIR', 'ORCHD_DATA_DIR'],
+    ['ORCHD_HOME', 'ORCHD_HOST'],
+    ['ORCHD_URI', 'ORCHD_URL'],
     ['ORCHD_PORT_FILE', 'ORCHD_PORT'],
   ])('%s is reported with the closest setting, %s', (name, nearest) => {
     expect(warningsOf({ [name]: '1' })).toEqual([`${name}: is not an orchd setting; the closest one is ${nearest}`]);
@@ -353,10 +385,23 @@ describe('an unknown variable', () => {
     'ORCHD_TOKEN_API',
     'ORCH_API_TOKEN',
     'ORCHD_REDIS_ULR',
-  ])('%s prevents startup, because the service would be left unprotected', (name) => {
+    'ORCHD_WORKRES',
+    'orchd_port',
+    'ORCHD_PROT',
+    'ORCHD_DATADIR',
+    'ORCHD_REDCAT',
+    'ORCHD_REDACT_FILE',
+    'ORCHD_KEEP_FINSHED_MS',
+    'ORCHD_ENCRYPTION_KEY',
+    'ORCHID_STORAGE',
+  ])('%s prevents startup, because the default would apply unnoticed', (name) => {
     expect(problems([], { [name]: 'hunter2hunter2hunter2' })).toEqual([
       expect.stringMatching(`^${name}: .* ORCHD_[A-Z_]+, which is not set$`),
     ]);
+  });
+
+  it('does not prevent startup if it is empty, or has the prefix of another program', () => {
+    expect(problems([], { ORCHD_REDCAT: '', TORCH_THREADS: '4', ORCHID_HOST: 'shop' })).toEqual([]);
   });
 
   it('causes only a warning if it holds the token of another program', () => {

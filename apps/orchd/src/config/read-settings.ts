@@ -1,11 +1,20 @@
 import { InvalidArgumentError } from '@orchd/storage';
-import { BadSetting, bareText, environmentName, readVariable, shownText, withBareNames } from '@orchd/storage/internal';
+import {
+  BadSetting,
+  bareText,
+  checkExpanded,
+  environmentName,
+  isServiceLink,
+  readVariable,
+  shownText,
+  withBareNames,
+} from '@orchd/storage/internal';
 import { Option, type Command } from 'commander';
 import { CliCommand, lacksValue } from '../cli/cli-command.js';
 import { settingWarnings, type GivenSetting } from './setting-warnings.js';
 import { SETTING_TABLE, type ServiceSetting } from './setting-table.js';
 import type { Settings } from './settings.js';
-import { isServiceLink, unknownVariables } from './unknown-variables.js';
+import { unknownVariables } from './unknown-variables.js';
 
 export type CommandLine =
   /** Each warning is one line for the log. */
@@ -71,23 +80,35 @@ export function readSettings(argv: readonly string[], variables: NodeJS.ProcessE
   if (flags.has('help')) return { kind: 'help' };
   if (flags.has('version')) return { kind: 'version' };
   const { settings, given } = readValues(flags, environment, problems);
-  const unknown = checkUnknownVariables(flags, environment, problems);
   problems.push(...emptyTokenProblems(flags, environment, settings));
+  const unknown = unknownVariables(environment, (flag) => flags.has(flag));
+  problems.push(...unknown.problems, ...storageProblems(given, settings), ...droppedMasks(flags));
   if (problems.length > 0) return { kind: 'problems', problems };
-  return { kind: 'run', settings, warnings: [...unknown, ...settingWarnings(given, settings, environment)] };
+  return { kind: 'run', settings, warnings: [...unknown.warnings, ...settingWarnings(given, settings, environment)] };
 }
 
-/** A misspelled variable only gets a warning, unless it leaves something unprotected. */
-function checkUnknownVariables(flags: Flags, environment: NodeJS.ProcessEnv, problems: string[]): string[] {
-  const isSet = (name: string): boolean =>
-    [environment[name], environment[`${name}_FILE`]].some(Boolean) || [...flags.keys()].some((flag) => environmentName(flag) === name);
-  const warnings: string[] = [];
-  for (const { name, nearest, isUnsafe } of unknownVariables(environment, isSet)) {
-    const warning = `${name}: is not an orchd setting; the closest one is ${nearest}`;
-    if (isUnsafe) problems.push(`${warning}, which is not set`);
-    else warnings.push(warning);
+/** Finds the settings that would put the jobs in the wrong place. */
+function storageProblems(given: readonly GivenSetting[], { storage, dataDir = '' }: Settings): string[] {
+  if (storage !== 'wal') return [];
+  const isGiven = (flag: string): boolean => given.some(({ definition, text }) => definition.flag === flag && Boolean(text));
+  const problems = ['redis', 'postgres', 'remote']
+    .filter((kind) => isGiven(`${kind}-url`) && !isGiven('storage'))
+    .map((kind) => {
+      const remedy = `Set --storage ${kind} (ORCHD_STORAGE=${kind}), or select wal to keep the jobs in the data directory`;
+      return `--${kind}-url (${environmentName(`${kind}-url`)}): is set, but no storage is selected. ${remedy}`;
+    });
+  try {
+    checkExpanded('--data-dir (ORCHD_DATA_DIR)', dataDir);
+  } catch (error) {
+    problems.push((error as InvalidArgumentError).message);
   }
-  return warnings;
+  return problems;
+}
+
+/** The last use of a flag wins, which would leave the earlier paths unmasked. */
+function droppedMasks(flags: Flags): string[] {
+  const isRepeated = new Set(flags.get('redact')).size > 1;
+  return isRepeated ? ['--redact (ORCHD_REDACT): is given more than once. List all paths in one flag, separated by commas'] : [];
 }
 
 /** An empty token usually comes from a shell variable or a secret that is not set, and would leave the API open. */

@@ -67,16 +67,6 @@ export const needsHigherCap = ignoredIf(
 export const appliesOnEnqueue: Caveat = ({ role }) =>
   role === 'worker' ? 'has no effect on jobs that other processes enqueue; set it on the processes with the role api' : null;
 
-/** A key may contain these characters, so such a path is not rejected. */
-export const needsCommas: Caveat = ({ redact }) =>
-  redact.some((path) => /[;|"'，]/.test(path))
-    ? 'has a path with a quote or another separator, which probably masks nothing; separate the paths with commas only'
-    : null;
-
-/** Catches a duration below one second without a unit, in a flag whose name does not say that it is in milliseconds. */
-export function durationNeedsUnit(pattern: RegExp): Caveat {
-  return (_settings, text) => {
-    const number = pattern.exec(text)?.[1];
-    return number === undefined ? null : `has no unit after ${number}, so it means milliseconds; write ${number}s for seconds`;
-  };
-}
+/** The name of the flag does not say that it is in milliseconds. */
+export const needsUnit: Caveat = (_settings, text) =>
+  /^[1-9]\d{0,2}$/.test(text) ? `has no unit after ${text}, so it means milliseconds; write ${text}s for seconds` : null;

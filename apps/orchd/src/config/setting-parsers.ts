@@ -10,6 +10,7 @@ import {
   assertRedisUrl,
   assertRemoteUrl,
   BadSetting,
+  checkExpanded,
   duration,
   entriesOf,
   folder,
@@ -22,7 +23,8 @@ import {
 import { isModulePath, type HttpHost, type QueueSetting, type Settings } from './settings.js';
 import { labelProblem } from './token-labels.js';
 
-export const folderOrNone: SettingParser<string | null> = (text, asWritten) => (text === '' ? null : folder(text, asWritten));
+export const folderOrNone: SettingParser<string | null> = (text, asWritten) =>
+  text === '' ? null : validated(folder(text, asWritten), (path) => checkExpanded('path', path));
 
 /** The service runs the adapters' own checks before it starts, so that it can report all problems at once. */
 export const ADAPTER_CHECKS: { readonly [K in keyof StorageFlags]?: SettingParser<StorageFlags[K]> } = {
@@ -89,6 +91,8 @@ export function queueList(maxWorkers: number): SettingParser<readonly QueueSetti
       if (seen.has(name)) throw new BadSetting(`lists the queue ${name} twice`);
       seen.add(name);
       const part = <T>(what: string, parse: SettingParser<T>, value: string): T => partOf(`${what} of ${name}`, parse, value);
+      // Read as milliseconds, a period that is meant in seconds would raise the rate a thousandfold.
+      if (/^[1-9]\d?$/.test(perMs ?? '')) throw new BadSetting(`needs a unit in the rate of ${name}. Write ${perMs}s or ${perMs}ms`);
       const rate = jobs === undefined ? undefined : { jobs: part('jobs', jobCount, jobs), perMs: part('ms', period, perMs!) };
       return { name, workers: workers === undefined ? null : part('workers', workerCount, workers), rate };
     });

@@ -14,10 +14,8 @@ import {
 } from '@orchd/storage/internal';
 import {
   appliesOnEnqueue,
-  durationNeedsUnit,
   needsAnyWorkers,
   needsBuiltInStorage,
-  needsCommas,
   needsDataDir,
   needsHealthCheck,
   needsHigherCap,
@@ -26,6 +24,7 @@ import {
   needsServedQueues,
   needsServer,
   needsStorage,
+  needsUnit,
   needsWorkers,
   type Caveat,
 } from './setting-caveats.js';
@@ -72,7 +71,7 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
     help: 'bearer tokens that requests must send, as [name:scope+scope:]token,...; scopes: read, enqueue, work, operate',
   },
   openHosts: { ...list(openHosts), help: 'serve other machines without a token, under these host names, or * for any' },
-  redact: { ...list(redactPaths), help: 'JSON paths to mask for tokens without operate', caveats: [needsCommas] },
+  redact: { ...list(redactPaths), help: 'JSON paths to mask for tokens without operate' },
   // A proxy returns 502 when it reuses a connection that the server has just closed. Load balancers keep idle connections for 600 s (Google
   // Cloud), 350 s (AWS NLB), 300 s (Oracle), 240 s (Azure) or 60 s (AWS ALB and nginx).
   keepAliveMs: { ...time(1000, DAY_MS), default: '620000', help: "how long idle connections stay open; must exceed your proxy's timeout" },
@@ -88,7 +87,7 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
     default: 'default',
     parse: queueList(MAX_WORKERS),
     help: 'queues to serve, as name[:workers][@jobs/ms],...; mail:4@10/1s starts at most 10 jobs a second',
-    caveats: [needsAnyWorkers, durationNeedsUnit(/[/]\s*([1-9]\d?)\s*(?:,|$)/)],
+    caveats: [needsAnyWorkers],
   },
   workers: { ...count(1, MAX_WORKERS), default: '16', help: 'concurrent jobs per queue', caveats: [needsWorkers, needsQueueWithoutCount] },
   prefetch: {
@@ -196,7 +195,7 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
 });
 
 function storageSettings(): Table<StorageFlags> {
-  const { dataDir, lockWaitMs, outageWaitMs, remoteUrl } = STORAGE_SETTINGS;
+  const { dataDir, lockWaitMs, outageWaitMs } = STORAGE_SETTINGS;
   const table = {
     ...STORAGE_SETTINGS,
     storage: {
@@ -205,8 +204,7 @@ function storageSettings(): Table<StorageFlags> {
       help: 'wal, redis, postgres, remote, memory, or the path of a module that exports an adapter',
     },
     dataDir: { ...dataDir, caveats: [needsDataDir] },
-    lockWaitMs: { ...lockWaitMs, caveats: [needsStorage('wal'), durationNeedsUnit(/^([1-9]\d{0,2})$/)] },
-    remoteUrl: { ...remoteUrl, secret: true as const },
+    lockWaitMs: { ...lockWaitMs, caveats: [needsStorage('wal'), needsUnit] },
     outageWaitMs: { ...outageWaitMs, caveats: [needsServer, needsBuiltInStorage] },
   };
   const entries = Object.entries<StorageSetting<unknown>>(table).map(([name, { storage, parse, ...setting }]) => [

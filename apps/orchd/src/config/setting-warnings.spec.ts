@@ -11,7 +11,7 @@ describe('a setting that has no effect', () => {
   };
 
   it.each([
-    ['', { ORCHD_POSTGRES_URL: 'postgres://me:hunter2@h/db' }, /^ORCHD_POSTGRES_URL .*storage is wal.*--storage postgres/],
+    ['--storage wal', { ORCHD_POSTGRES_URL: 'postgres://me:hunter2@h/db' }, /^ORCHD_POSTGRES_URL .*storage is wal.*--storage postgres/],
     ['--storage postgres --redis-prefix p', {}, /^--redis-prefix .*--storage redis/],
     ['--storage memory --fsync never', {}, /^--fsync .*--storage wal/],
     ['--storage redis', { ORCHD_DATA_DIR: '/jobs' }, /^ORCHD_DATA_DIR .*--storage wal/],
@@ -31,10 +31,7 @@ describe('a setting that has no effect', () => {
     ['--storage redis', { ORCHD_REDIS_URL: 'redis://host', ORCHD_REDIS_URL_FILE: '/nowhere' }, /^ORCHD_REDIS_URL_FILE .*not exist/],
     ['--role worker', { ORCHD_API_TOKEN_FILE: '' }, /^ORCHD_API_TOKEN_FILE .*empty/],
     ['--handlers=', {}, /^--handlers .*empty/],
-    ['', { ORCHD_REDACT: 'password;ssn' }, /^ORCHD_REDACT .*with commas/],
-    ['', { ORCHD_REDACT: '"password","ssn"' }, /^ORCHD_REDACT .*with commas/],
     ['--lock-wait 30', {}, /^--lock-wait .*milliseconds; write 30s/],
-    ['--queues mail@10/60,sms', {}, /^--queues .*milliseconds; write 60s/],
   ])('gets one warning without any secret: %s %j', (line, environment, expected) => {
     expect(warnings(line, environment)).toEqual([expect.stringMatching(expected)]);
     expect(warnings(line, environment).join()).not.toContain('hunter2');

@@ -1,8 +1,7 @@
-import { bareText, environmentName, environmentText, missingUrlFileWarning } from '@orchd/storage/internal';
+import { bareText, environmentName, environmentText, isServiceLink, missingUrlFileWarning } from '@orchd/storage/internal';
 import { type ServiceSetting } from './setting-table.js';
 import type { Settings } from './settings.js';
 import { shadowedVariables } from './shadowed-variables.js';
-import { isServiceLink } from './unknown-variables.js';
 
 export interface GivenSetting {
   readonly definition: ServiceSetting<unknown>;

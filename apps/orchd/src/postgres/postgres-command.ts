@@ -1,4 +1,4 @@
-import { bareText, environmentText } from '@orchd/storage/settings';
+import { bareText, environmentText, misspelledVariables } from '@orchd/storage/settings';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { print, warn } from '../cli/output.js';
@@ -42,6 +42,8 @@ async function migrateSchema({ postgresUrl, postgresSchema, grant, print: prints
   if (grant === '') throw new UsageError('--grant must not be empty');
   shadowedVariables(process.env, 'ORCHD_POSTGRES_URL', '--postgres-url', postgresUrl).forEach(warn);
   shadowedVariables(process.env, 'ORCHD_POSTGRES_SCHEMA', '--postgres-schema', postgresSchema).forEach(warn);
+  const [misspelled] = misspelledVariables(process.env, [{ name: 'ORCHD_POSTGRES_SCHEMA', isGiven: postgresSchema !== undefined }]);
+  if (misspelled) throw new UsageError(`${misspelled.name}: ${misspelled.problem}`);
   const schema = bareText(postgresSchema ?? environmentText(process.env, 'ORCHD_POSTGRES_SCHEMA') ?? 'orchd');
   const { migratePostgres, postgresMigrationScript } = await import('@orchd/storage/migration');
   if (printsSql) return print(await postgresMigrationScript(schema, grant));

@@ -9,6 +9,7 @@ export type Draft = Record<
   string
 >;
 
+export const AMBIGUOUS_UNIT = 'The unit M can mean months or minutes. Write m for minutes, or d for days.';
 const UNITS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, min: 60_000, s: 1000, ms: 1 };
 
 export function draftOf(schedule: ScheduleDto | null): Draft {
@@ -46,6 +47,7 @@ function interval(ms: number): string {
 /** One field accepts both a cron expression and an interval, because no cron expression looks like `10m`. */
 export function timingOf({ when, time_zone: zone, start_at: startAt, end_at: endAt }: Draft): ScheduleTimingDto {
   const [, number, unit = ''] = /^(?:every )?(\d+(?:\.\d+)?) ?(ms|s|min|m|h|d)$/.exec(when.toLowerCase()) ?? [];
+  if (unit === 'm' && when.endsWith('M')) throw new ApiError(400, 'invalid_argument', AMBIGUOUS_UNIT, { when: AMBIGUOUS_UNIT });
   const limits = { start_at: startAt || undefined, end_at: endAt || undefined };
   if (number === undefined) return { cron: when, time_zone: zone || undefined, ...limits };
   return { every_ms: Math.round(Number(number) * UNITS[unit]!), ...limits };

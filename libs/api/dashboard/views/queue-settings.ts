@@ -2,6 +2,7 @@ import type { OwnSettingsDto, QueueDto, QueueOverrideDto, QueueSettingsDto, Rate
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo } from '../data/address.js';
 import { call, pathOf } from '../data/api.js';
+import { AMBIGUOUS_UNIT } from '../data/schedule-draft.js';
 import {
   actionButton,
   html,
@@ -177,6 +178,7 @@ function parseCount(field: string, text: string): number {
 }
 
 function parseDuration(field: string, text: string): number {
+  if (/^\d+ *M$/.test(text)) throw invalidField(field, AMBIGUOUS_UNIT);
   const [, amount, unit] = /^(\d{1,12}) *(ms|s|m|h|d)$/.exec(text.replace(/min$/, 'm')) ?? [];
   if (unit === undefined) throw invalidField(field, 'Write the time as a whole number and one of the units ms, s, m, h or d.');
   return Number(amount) * UNITS[unit as keyof typeof UNITS];

@@ -9,6 +9,8 @@ import { isJsonObject } from '../validation/check.js';
 const MASK = '[redacted]';
 /** Brackets and `$` are rejected, because a path in the syntax of another tool would match nothing and leave a secret visible. */
 const PATH = /^(?:\*|[^\s.*[\]$]+)(?:\.(?:\*|[^\s.*[\]$]+))*$/;
+/** These characters come from a list that was not split into its paths, and would match nothing. */
+const QUOTE_OR_SEPARATOR = /[,;|，；、"'`\p{Pi}\p{Pf}]/u;
 /** A path leads through any number of nested arrays. Deeper values are masked as a whole, so that they cannot overflow the stack. */
 const MAX_DEPTH = 1000;
 
@@ -29,8 +31,12 @@ export type ValueKind = keyof typeof EXEMPT_SCOPES;
 
 /** Throws an `InvalidArgumentError` unless every path is valid. */
 export function assertRedactPaths(paths: readonly string[]): void {
-  if (paths instanceof Array && paths.every((path) => typeof path === 'string' && PATH.test(path))) return;
-  throw new InvalidArgumentError('redact', 'must list paths such as password, card.number or users.*.email');
+  if (!(paths instanceof Array) || !paths.every((path) => typeof path === 'string' && PATH.test(path)))
+    throw new InvalidArgumentError('redact', 'must list paths such as password, card.number or users.*.email');
+  if (paths.some((path) => QUOTE_OR_SEPARATOR.test(path))) {
+    const remedy = 'List each path separately, with commas in a flag or variable. Write * for a key that has such a character';
+    throw new InvalidArgumentError('redact', `has a path with a quote or a separator, which would mask nothing. ${remedy}`);
+  }
 }
 
 /**

@@ -1,6 +1,13 @@
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { checkPostgresUrl } from '../adapters/postgres/postgres-options.js';
 import { parseRedisUrl } from '../adapters/redis/connection/redis-url.js';
 import { streamUrl } from '../adapters/remote/stream-url.js';
+import { WalStorageAdapter } from '../adapters/wal/index.js';
+import { backup, salvage } from '../adapters/wal/wal-tools.js';
+import { createStorage } from '../storage.factory.js';
+import { checkExpanded } from './setting-slips.js';
 
 describe.each<[string, (url: string) => unknown]>([
   ['redis', parseRedisUrl],
@@ -19,4 +26,28 @@ describe.each<[string, (url: string) => unknown]>([
 
 it('accepts a password that looks like a variable', () => {
   expect(parseRedisUrl('redis://:${odd}@db').password).toBe('${odd}');
+});
+
+describe('a path that no shell has expanded', () => {
+  it.each(['~', '~/data', '~ada/data', '$HOME/x', '${HOME}/x', '$(HOME)/x', '/srv/jobs-$USER', '%APPDATA%\\jobs', '$env:TEMP'])(
+    'is rejected: %s',
+    (path) => expect(() => checkExpanded('dir', path)).toThrow('not expanded'),
+  );
+
+  it.each(['data~', './~/data', 'C:\\PROGRA~1\\jobs', '/mnt/c$/jobs', '/srv/my%20app%20jobs'])('is not seen in %s', (path) => {
+    expect(() => checkExpanded('dir', path)).not.toThrow();
+  });
+
+  it('is rejected by everything that would create it', async () => {
+    expect(() => new WalStorageAdapter({ dir: '~/jobs' })).toThrow('not expanded');
+    await expect(createStorage({ dataDir: '~/jobs' })).rejects.toThrow(/^ORCHD_DATA_DIR: .*not expanded/);
+    for (const copy of [backup, salvage]) await expect(copy('data', '~/copy')).rejects.toThrow(/^to: .*not expanded/);
+  });
+
+  it('is accepted if the directory exists', () => {
+    const parent = mkdtempSync(join(tmpdir(), 'orchd-paths-'));
+    mkdirSync(join(parent, '$HOME'));
+    expect(() => checkExpanded('dir', join(parent, '$HOME', 'jobs'))).not.toThrow();
+    rmSync(parent, { recursive: true });
+  });
 });

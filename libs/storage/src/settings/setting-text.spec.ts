@@ -1,4 +1,4 @@
-import { environmentText } from './setting-text.js';
+import { durationMs, environmentText } from './setting-text.js';
 
 describe('environmentText', () => {
   const withBoth = (name: string, file: string): string | undefined =>
@@ -35,4 +35,18 @@ describe('environmentText', () => {
   it('prefers the exact name, even if its value is empty', () => {
     expect(environmentText({ '\ufeffORCHD_WORKERS': '8', ORCHD_WORKERS: '' }, 'ORCHD_WORKERS')).toBe('');
   });
+});
+
+describe('durationMs', () => {
+  it.each(['6M', '0.5 M', '1M15D', '1M 2h'])('rejects %s, in which M can mean months', (text) => {
+    expect(() => durationMs(text)).toThrow('months or minutes');
+  });
+
+  it.each([
+    ['6m', 360_000],
+    ['6MIN', 360_000],
+    ['6MS', 6],
+    ['1H30M', 5_400_000],
+    ['1M30S', 90_000],
+  ])('reads %s as %d ms', (text, ms) => expect(durationMs(text)).toBe(ms));
 });

@@ -52,8 +52,16 @@ const SIZES: Units = [
   [/^gi?b?$/i, 1024 ** 3],
 ];
 
-/** Converts a duration such as `500ms`, `30s`, `5m`, `2h`, `1d` or `1h30m` to ms. A bare number is in ms. Returns NaN for anything else. */
+/** A capital M means months in Grafana, nginx and systemd. Only a larger unit before it, or seconds after it, rule that out. */
+const MONTHS_OR_MINUTES = /^[\d.]+\s*M(?![A-Za-z]|\s*[\d.]+\s*[Mm]?[Ss])/;
+
+/**
+ * Converts a duration such as `500ms`, `30s`, `5m`, `2h`, `1d` or `1h30m` to ms. A bare number is in ms. Throws a {@link BadSetting} for an
+ * ambiguous unit, and returns NaN for anything else.
+ */
 export function durationMs(text: string): number {
+  if (MONTHS_OR_MINUTES.test(text))
+    throw new BadSetting('has the unit M, which can mean months or minutes. Write m for minutes, or d for days');
   return amount(text, DURATIONS);
 }
 
@@ -223,7 +231,7 @@ function fileOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
 
 /**
  * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, white space, comment
- * lines or `export` in front of a name. A variable with the exact name takes precedence.
+ * lines, `export`, `set` or `$env:` in front of a name. A variable with the exact name takes precedence.
  */
 export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const bare: NodeJS.ProcessEnv = {};
@@ -234,11 +242,11 @@ export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return bare;
 }
 
-function bareName(name: string): string {
+export function bareName(name: string): string {
   return name
     .slice(name.trimEnd().lastIndexOf('\n') + 1)
     .trim()
-    .replace(/^export\s+/, '');
+    .replace(/^(export\s+|set\s+|\$env:)/i, '');
 }
 
 function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
@@ -260,6 +268,9 @@ function readSecretFile(file: string, variable: string): string {
   }
   checkUtf8(text, variable);
   if (bareText(text) === '') throw new InvalidArgumentError(variable, 'names an empty file');
+  // A URL parser would join the lines, and so connect to another database. Only lists of tokens and keys can have several lines.
+  if (/_(URL|PASSWORD)_FILE$/.test(variable) && /[\r\n]/.test(bareText(text)))
+    throw new InvalidArgumentError(variable, 'names a file with several lines. Keep only the value');
   return text;
 }
 

@@ -229,7 +229,7 @@ export const STORAGE_SETTINGS = withFlags<{ readonly [K in keyof StorageFlags]: 
     },
   }),
   ...usedBy('remote', {
-    remoteUrl: { value: 'URL', default: 'http://127.0.0.1:8080', parse: anyText, help: 'orchd service for --storage remote' },
+    remoteUrl: { ...SECRET, value: 'URL', default: 'http://127.0.0.1:8080', help: 'orchd service for --storage remote' },
     remoteToken: { ...SECRET, value: 'TOKEN', help: 'API token of that service' },
     remoteCa: { ...PEM_FILE, help: 'CA certificates for an https --remote-url, in PEM, instead of those of Node' },
   }),
@@ -247,18 +247,12 @@ function usedBy<const Table extends Record<string, object>>(storage: StorageKind
 
 /** Applies the environment and the defaults. Throws `invalid_argument` with the name of the first bad setting. */
 export function resolveStorageSettings(
-  {
-    postgresPassword,
-    credentials,
-    resendEnqueues,
-    encryptionKeys: _given,
-    ...settings
-  }: PlaceSettings & Pick<StorageSettings, 'encryptionKeys'>,
+  settings: PlaceSettings & Pick<StorageSettings, 'encryptionKeys'>,
   env: NodeJS.ProcessEnv = process.env,
-  owner = 'the storage',
 ): ResolvedStorageSettings {
+  const { postgresPassword, credentials, resendEnqueues } = settings;
   const { lockWaitMs: _lockWaitMs, force: _force, encryptionKeys: _keys, ...table } = STORAGE_SETTINGS;
-  refuseUnknownOptions(owner, Object.fromEntries(Object.entries(settings).filter(([option]) => !Object.hasOwn(table, option))));
+  refuseUnknownSettings('the storage', settings);
   if (credentials !== undefined && typeof credentials !== 'function')
     throw new InvalidArgumentError('credentials', 'must be a function that returns { user, password }');
   const values = (Object.keys(table) as (keyof typeof table)[]).map((option) => [option, resolveSetting(option, settings, env)]);
@@ -268,6 +262,10 @@ export function resolveStorageSettings(
     credentials,
     ...(checkFlag('resendEnqueues', resendEnqueues) && { resendEnqueues }),
   };
+}
+
+export function refuseUnknownSettings(owner: string, { postgresPassword, credentials, resendEnqueues, ...settings }: PlaceSettings): void {
+  refuseUnknownOptions(owner, Object.fromEntries(Object.entries(settings).filter(([option]) => !Object.hasOwn(STORAGE_SETTINGS, option))));
 }
 
 /** A value in code takes precedence over the variable, and both go through the same parser. */

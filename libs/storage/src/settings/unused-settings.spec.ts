@@ -9,7 +9,6 @@ const URL = 'postgres://me:s3cret@db/app';
 describe('storage settings that have no effect', () => {
   it.each<[StorageSettings, NodeJS.ProcessEnv, RegExp]>([
     [{}, { ORCHD_POSTGRES_URL: URL }, /^ORCHD_POSTGRES_URL has no effect: the storage is wal.*ORCHD_STORAGE=postgres$/],
-    [{}, { ORCHD_ENCRYPTION_KEY: 'secret' }, /^ORCHD_ENCRYPTION_KEY has no effect.*ORCHD_ENCRYPTION_KEYS$/],
     [{}, { ORCHD_REDIS_URL_FILE: '/run/secrets/url' }, /^ORCHD_REDIS_URL_FILE has no effect/],
     [{ storage: 'postgres' }, { ORCHD_POSTGRES_URL: URL, ORCHD_POSTGRES_URL_FILE: '/nowhere' }, /^ORCHD_POSTGRES_URL_FILE .*not exist/],
     [{ storage: 'redis', postgresUrl: URL }, {}, /^The option postgresUrl .*storage: 'postgres'$/],

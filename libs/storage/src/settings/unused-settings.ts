@@ -1,5 +1,6 @@
+import { isSwappable } from './mistaken-settings.js';
 import { environmentName, environmentText, missingUrlFileWarning } from './setting-text.js';
-import { resolveEncryptionKeys, resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
+import { resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
 import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 
 type Option = keyof StorageFlags | 'postgresPassword' | 'credentials';
@@ -14,7 +15,7 @@ const SCOPES: Readonly<Record<Option, { readonly storage?: StorageKind; readonly
 
 /** Returns a warning for each option or variable that is set but has no effect. Warnings never include a value, which may be a secret. */
 export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.ProcessEnv = process.env): string[] {
-  const unused = (Object.keys(SCOPES) as Option[]).flatMap((option) => {
+  return (Object.keys(SCOPES) as Option[]).flatMap((option) => {
     const { flag } = SCOPES[option];
     const isInCode = Boolean(settings[option]);
     const variables =
@@ -28,22 +29,6 @@ export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.Pro
     if (!isOverridden(option, settings, env)) return missingUrlFileWarning(env, variable) ?? [];
     return [`${variable} has no effect: the option ${option} is set in code and takes precedence`];
   });
-  return [...unused, ...misspelledKeys(settings, env)];
-}
-
-/** The singular is an easy mistake, and would leave the data in plain text. It is no error, because an application may use it itself. */
-function misspelledKeys(settings: StorageSettings, env: NodeJS.ProcessEnv): string[] {
-  const variables = ['ORCHD_ENCRYPTION_KEY', 'ORCHD_ENCRYPTION_KEY_FILE'].filter((name) => env[name]);
-  const names = 'encryptionKey' in settings ? ['The option encryptionKey', ...variables] : variables;
-  if (names.length === 0 || resolveEncryptionKeys(settings, env).length > 0) return [];
-  return names.map((name) => `${name} has no effect: to encrypt stored data, set encryptionKeys or ORCHD_ENCRYPTION_KEYS`);
-}
-
-/** Whether the code passes the locations of several storages on purpose. With only two, it may have forgotten to select one. */
-function isSwappable(settings: StorageSettings, env: NodeJS.ProcessEnv): boolean {
-  const locations = ['dataDir', 'redisUrl', 'postgresUrl', 'remoteUrl'].filter((option) => option in settings);
-  const selects = 'storage' in settings || Boolean(environmentText(env, 'ORCHD_STORAGE'));
-  return settings.adapter === undefined && locations.length >= (selects ? 2 : 3);
 }
 
 function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): string | null {

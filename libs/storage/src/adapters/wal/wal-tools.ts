@@ -1,6 +1,7 @@
 import { realpath } from 'node:fs/promises';
 import path from 'node:path';
 import { hasCode, InvalidArgumentError, OrchdError, systemClock } from '../../contract/index.js';
+import { checkExpanded } from '../../settings/setting-slips.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 import { errorCode, readFile, replaceFile } from './log/disk/file-system.js';
 import { FolderLock, FolderLockedError, lastSegmentIn, lockWritersOut, type LastSegment } from './log/disk/folder-lock.js';
@@ -53,6 +54,7 @@ interface Salvaged extends SalvageReport {
  * durable and closed. After a rejection, `to` may contain part of the log, and orchd does not start on it.
  */
 export async function salvage(dir: string, to: string): Promise<Salvaged> {
+  checkExpanded('to', to);
   const release = await lockForReading(dir);
   try {
     await assertApart(dir, to);
@@ -95,6 +97,7 @@ export interface BackupReport {
  * @param onProgress Called with the number of segments that have been copied.
  */
 export async function backup(dir: string, to: string, onProgress?: (done: number, total: number) => void): Promise<BackupReport> {
+  checkExpanded('to', to);
   await assertHoldsLog(dir);
   await assertApart(dir, to);
   try {

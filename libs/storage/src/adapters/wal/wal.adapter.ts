@@ -1,4 +1,5 @@
 import { LocalStorageAdapter } from '../../local/index.js';
+import { checkExpanded } from '../../settings/setting-slips.js';
 import type { DeletionHistory } from '../../stream/repeated-enqueue.js';
 import { FolderJournal, type WalStorageOptions } from './journal.js';
 
@@ -15,6 +16,7 @@ export class WalStorageAdapter extends LocalStorageAdapter {
   readonly #journal: FolderJournal;
 
   constructor(options: WalStorageOptions) {
+    checkExpanded('dir', options.dir);
     const journal = new FolderJournal(options);
     super(journal, options);
     this.#journal = journal;
