@@ -124,7 +124,7 @@ export interface ClaimRequest {
   /** A human-readable name for the holder of the leases. Shared adapters store it. */
   readonly owner: string;
   readonly leaseMs: number;
-  /** By default there is no rate limit. Jobs that were claimed before a restart of the storage do not count. */
+  /** By default there is no rate limit. Jobs that were claimed before a restart of the storage may not count. */
   readonly rate?: ClaimRate | undefined;
   /** The claim never raises the number of active jobs in the queue above this value (R20). It requires the `groups` capability. */
   readonly maxActive?: number | undefined;

@@ -31,6 +31,7 @@ const WALL_CLOCK_POLL_MS = 1000;
 export class LocalPendingClaims {
   readonly #queues = new Map<string, Set<PendingClaim>>();
   readonly #rates = new ClaimRates();
+  #hasRestoredRates = false;
   #isWoken = false;
   /** True if a claim got nothing because of its `maxActive`. */
   #isAtMaxActive = false;
@@ -43,6 +44,11 @@ export class LocalPendingClaims {
 
   claim(request: ClaimRequest): Promise<JobRecord[]> {
     if (request.signal?.aborted) return Promise.resolve([]);
+    if (!this.#hasRestoredRates) {
+      // The log has been replayed by now, and no start has been counted yet.
+      this.#rates.restore(this.options.table.jobs.all(), this.options.now());
+      this.#hasRestoredRates = true;
+    }
     const taken = this.#repeat(request) ?? this.#take(request);
     if (taken !== null) return taken;
     if (!request.waitMs) return Promise.resolve([]);
@@ -238,11 +244,24 @@ export class LocalPendingClaims {
   }
 }
 
-/** Counts recent deliveries of rate-limited queues. The counts are lost on a restart, which can allow a burst. */
+/** Counts recent deliveries of rate-limited queues. */
 class ClaimRates {
   /** The monotonic times of each queue's recent deliveries, ascending. Enough are kept for the largest possible rate limit. */
   readonly #deliveries = new Map<string, number[]>();
   readonly #deliveredAtMs = new WeakMap<JobEntry, number>();
+
+  /** Counts the latest start of each stored job, by the wall clock, because the monotonic clock stops while the storage is closed. */
+  restore(jobs: readonly JobEntry[], now: Now): void {
+    for (const { queue, detail } of jobs) {
+      const ageMs = now.wall - (detail?.startedAt ?? -Infinity);
+      if (ageMs >= LIMITS.ratePerMs) continue;
+      const times = this.#deliveries.get(queue) ?? [];
+      // If the wall clock has been set back, the queue must not wait for more than one period.
+      times.push(now.mono - Math.max(0, ageMs));
+      this.#deliveries.set(queue, times);
+    }
+    for (const [queue, times] of this.#deliveries) this.#deliveries.set(queue, times.sort((a, b) => a - b).slice(-LIMITS.rateJobs));
+  }
 
   /** Returns how many jobs a claim may take now. */
   most({ queue, limit, rate }: ClaimRequest, nowMs: number): number {
