@@ -1,10 +1,9 @@
-import { DEFAULT_BACKOFF, ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '../../../contract/index.js';
+import { ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN, type BackoffBounds } from '../../../contract/index.js';
 import type { Addition } from '../schema/objects.sql.js';
-import { READ_FORMAT } from '../schema/schema.sql.js';
 
 /*
  * The public function `orchd.enqueue`, which docs/guides/sql-enqueue.md describes. It repeats the checks of contract/new-job.ts. Users'
- * databases store it, so its text must not change after its release (ADR 0041).
+ * databases store it, so a change of its text reaches them only through `replaces` (ADR 0041).
  */
 
 /** The arguments after `type`. NULL selects the default, so that a caller can pass a nullable column. */
@@ -108,25 +107,33 @@ const META_CHECKS: readonly Check[] = [
 const firstProblem = (checks: readonly Check[]): string =>
   `CASE\n    ${checks.map(([isBad, name, problem]) => `WHEN ${isBad} THEN '${name}: ${problem}'`).join('\n    ')}\n  END`;
 
+/** Returns the request's entries for its retries, with these values in place of omitted arguments. */
+const retries = (maxAttempts: number, { baseMs, capMs }: BackoffBounds): string =>
+  `'max_attempts', coalesce(max_attempts, ${maxAttempts}),
+    'backoff_base', coalesce(${ms('backoff_base')}, ${baseMs}), 'backoff_cap', coalesce(${ms('backoff_cap')}, ${capMs})`;
+
+const digest = (request: string): string => `'sql:' || encode(sha256(convert_to((${request})::text, 'UTF8')), 'base64')`;
+
 export const ENQUEUE_FUNCTION: Addition = {
   kind: 'FUNCTION',
   name: 'enqueue',
+  // Releases up to 1.1.0 stored a function with this variable. Its jobs had five attempts within 150 ms.
+  replaces: 'version_2_argument',
   sql: `
-CREATE FUNCTION orchd.enqueue(type text, ${Object.entries(OPTIONS)
+CREATE OR REPLACE FUNCTION orchd.enqueue(type text, ${Object.entries(OPTIONS)
     .map(([name, type]) => `${name} ${type} DEFAULT NULL`)
     .join(', ')})
 RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   payload_text text := coalesce(payload::text, 'null');
   problem text := ${firstProblem(CHECKS)};
-  version_2_argument text := CASE WHEN group_key IS NOT NULL THEN 'group_key' WHEN unique_key IS NOT NULL THEN 'unique_key'
-    WHEN remove_on_done THEN 'remove_on_done' WHEN remove_on_dead THEN 'remove_on_dead' END;
   micros bigint := extract(epoch FROM clock_timestamp()) * 1000000;
   -- A UUIDv7 with the fraction of the millisecond after the version (RFC 9562, section 6.2, method 3).
   job_id text := coalesce(id, (lpad(to_hex(micros / 1000), 12, '0') || '7' || lpad(to_hex(micros % 1000 * 4), 3, '0') ||
     right(replace(gen_random_uuid()::text, '-', ''), 16))::uuid::text);
   request jsonb;
   request_hash text;
+  explicit_hash text;
   insert_kind text;
   known record;
 BEGIN
@@ -137,35 +144,30 @@ BEGIN
     RAISE invalid_parameter_value USING MESSAGE = 'orchd.enqueue: ' || problem;
   END IF;
 
-  IF version_2_argument IS NOT NULL THEN
-    SELECT * INTO known FROM (${READ_FORMAT}) AS format;
-    IF known.schema_version < 2 THEN
-      RAISE feature_not_supported USING MESSAGE = 'orchd.enqueue: ' || version_2_argument || ': needs version 2 of the schema',
-        HINT = 'Run "orchd postgres migrate" as the owner of the schema.';
-    END IF;
-    IF known.version < 2 THEN UPDATE orchd.format SET version = 2 WHERE version < 2; END IF;
-  END IF;
-
   request := jsonb_strip_nulls(jsonb_build_object(
     'type', type, 'payload', payload_text, 'queue', coalesce(queue, 'default'), 'priority', coalesce(priority, 5),
     'delay', coalesce(${ms('delay')}, 0), 'due_at', ${ms('run_at')},
-    'max_attempts', coalesce(max_attempts, 5), 'max_requeues', coalesce(max_requeues, 10), 'timeout_ms', coalesce(${ms('timeout')}, 0),
-    'backoff_base', coalesce(${ms('backoff_base')}, ${DEFAULT_BACKOFF.baseMs}),
-    'backoff_cap', coalesce(${ms('backoff_cap')}, ${DEFAULT_BACKOFF.capMs}),
+    'max_requeues', coalesce(max_requeues, 10), 'timeout_ms', coalesce(${ms('timeout')}, 0),
+    ${retries(12, { baseMs: 1000, capMs: 3_600_000 })},
     'dedupe_key', ${encoded('dedupe_key')},
     'grp', ${encoded('group_key')}, 'grp_limit', CASE WHEN group_key IS NOT NULL THEN coalesce(group_limit, 1) END,
     'unique_key', ${encoded('unique_key')}, 'unique_until', CASE WHEN unique_key IS NOT NULL THEN coalesce(unique_until, 'finished') END,
     'replace_ms', ${ms('replace_within')}, 'remove_on_done', nullif(remove_on_done, false), 'remove_on_dead', nullif(remove_on_dead, false)));
   -- A repeated request may have different metadata (R11).
-  request_hash := CASE WHEN num_nonnulls(id, dedupe_key) > 0 THEN 'sql:' || encode(sha256(convert_to(request::text, 'UTF8')), 'base64') END;
+  IF num_nonnulls(id, dedupe_key) > 0 THEN
+    -- Stored digests have always filled in these values for omitted arguments, so they must not follow the defaults.
+    request_hash := ${digest(`request || jsonb_build_object(${retries(5, { baseMs: 10, capMs: 60_000 })})`)};
+    -- A caller may also have spelled out the defaults the first time.
+    explicit_hash := ${digest('request')};
+  END IF;
   request := jsonb_build_array(request || jsonb_build_object('id', job_id, 'fingerprint', request_hash, 'meta', nullif(meta, '{}')::text));
-  insert_kind := CASE WHEN num_nonnulls(group_key, unique_key) > 0 THEN 'composed' WHEN version_2_argument IS NOT NULL THEN 'removable'
+  insert_kind := CASE WHEN num_nonnulls(group_key, unique_key) > 0 THEN 'composed' WHEN remove_on_done OR remove_on_dead THEN 'removable'
     WHEN request_hash IS NULL THEN 'new' ELSE 'plain' END;
   IF insert_kind = 'composed' THEN request := jsonb_build_object('jobs', request); END IF;
 
   FOR try IN 1..20 LOOP -- The job that has the id or key may be deleted between the two steps.
     IF orchd.insert_jobs(request::text, 1, insert_kind, false)::json -> 0 ->> 'id' IS NOT NULL THEN RETURN job_id; END IF;
-    SELECT count(*) AS jobs, min(job.id) AS id, bool_and(job.fingerprint = request_hash COLLATE "C") AS is_same,
+    SELECT count(*) AS jobs, min(job.id) AS id, bool_and(job.fingerprint COLLATE "C" IN (request_hash, explicit_hash)) AS is_same,
       bool_or(job.id = job_id COLLATE "C") AS has_id
     INTO known FROM orchd.job WHERE job.id = job_id COLLATE "C" OR job.dedupe_key = ${encoded('enqueue.dedupe_key')};
     IF known.jobs = 1 AND known.is_same THEN RETURN known.id; END IF;

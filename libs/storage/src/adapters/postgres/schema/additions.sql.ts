@@ -18,7 +18,14 @@ CREATE TABLE orchd.record (
 
 export const ADDITIONS: readonly Addition[] = [RECORD_TABLE, INSERT_FUNCTION, ENQUEUE_FUNCTION];
 
-/** Lists the tables and functions of schema $1. */
+const HAS_EARLIER_TEXT = ADDITIONS.flatMap(({ name, replaces }) =>
+  replaces === undefined ? [] : `proname = '${name}' AND strpos(prosrc, '${replaces}') > 0`,
+).join(' OR ');
+
+/**
+ * Lists the tables and functions of schema $1. A function that an administrator has made `SECURITY DEFINER` never counts as outdated, because
+ * replacing it would reset that, and lock its callers out.
+ */
 export const LIST_OBJECTS = `
-SELECT 'TABLE' AS kind, relname AS name FROM pg_class WHERE relnamespace = $1::regnamespace AND relkind = 'r'
-UNION ALL SELECT 'FUNCTION', proname FROM pg_proc WHERE pronamespace = $1::regnamespace`;
+SELECT 'TABLE' AS kind, relname AS name, false AS is_outdated FROM pg_class WHERE relnamespace = $1::regnamespace AND relkind = 'r'
+UNION ALL SELECT 'FUNCTION', proname, NOT prosecdef AND (${HAS_EARLIER_TEXT}) FROM pg_proc WHERE pronamespace = $1::regnamespace`;

@@ -32,13 +32,11 @@ export function migrationScript(schema: string, grantTo?: string): string {
     when(`to_regclass('orchd.hint') IS NULL`, START_UPGRADE_TO_2),
     when(isBelow(2), ...BUILD_INDEXES, SET_VERSION_2),
     when(isBelow(3), UPGRADE_TO_3),
-    ...ADDITIONS.map((added) =>
-      when(
-        `NOT EXISTS (SELECT FROM ${objects} WHERE kind = '${added.kind}' AND name = '${added.name}')`,
-        added.sql,
-        copyPrivileges([added]),
-      ),
-    ),
+    ...ADDITIONS.flatMap((added) => {
+      const stored = `SELECT FROM ${objects} WHERE kind = '${added.kind}' AND name = '${added.name}'`;
+      const create = when(`NOT EXISTS (${stored})`, added.sql, copyPrivileges([added]));
+      return added.replaces === undefined ? create : [create, when(`EXISTS (${stored} AND is_outdated)`, added.sql)];
+    }),
   ];
   return `-- Creates the schema ${schema}, or upgrades it to version ${SCHEMA_VERSION}. It is safe to run this script again.
 BEGIN ISOLATION LEVEL READ COMMITTED;

@@ -6,7 +6,7 @@ import { STATEMENT_TIMEOUT_MS } from '../connection/session.sql.js';
 import { inSchema } from '../connection/statement.sql.js';
 import { DEFAULT_SCHEMA, type Database, type SchemaMigration } from '../postgres-options.js';
 import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
-import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
+import { copyPrivileges, type Addition, type StoredObject } from './objects.sql.js';
 import { upgradeSchema, type UpgradeWait } from './schema-upgrade.js';
 import { MAX_DATA_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
 import { TUNE_VACUUM } from './vacuum-settings.sql.js';
@@ -55,7 +55,7 @@ export function prepareSchema(database: Database, wait: UpgradeWait): Promise<Pr
       if (version === null || version === 0) await create(client, schema);
       if ((await client.query(MISSING_PRIVILEGES, [schema])).rows.length === 0) {
         await assertNotMigrated(client, schema);
-        if (version && (version < SCHEMA_VERSION || (await missingAdditions(client, schema)).length > 0)) {
+        if (version && (version < SCHEMA_VERSION || additionsNotIn(await listObjects(client, schema)).length > 0)) {
           if (!(await ownsTables(client, schema))) throw mayNotChange(version);
           if (version < SCHEMA_VERSION) await upgradeSchema(client, database, wait);
           await create(client, schema);
@@ -105,8 +105,11 @@ SET LOCAL idle_in_transaction_session_timeout = ${STATEMENT_TIMEOUT_MS}`);
     const before = await versionOf(client, schema);
     if (before === null) await client.query(`CREATE SCHEMA ${schema}`);
     if (before === null || before === 0) await client.query(inSchema(CREATE_TABLES, schema));
-    const missing = await missingAdditions(client, schema);
-    if (missing.length > 0) await client.query(inSchema([...missing.map(({ sql }) => sql), copyPrivileges(missing)].join(';\n'), schema));
+    const objects = await listObjects(client, schema);
+    const missing = additionsNotIn(objects);
+    for (const { sql } of missing) await client.query(inSchema(sql, schema));
+    const created = missing.filter((addition) => storedAs(addition, objects) === undefined);
+    if (created.length > 0) await client.query(inSchema(copyPrivileges(created), schema));
     if (grantTo !== undefined) await grant(client, schema, grantTo);
     await client.query('COMMIT');
     return { before, added: missing.map(({ name }) => name) };
@@ -116,12 +119,17 @@ SET LOCAL idle_in_transaction_session_timeout = ${STATEMENT_TIMEOUT_MS}`);
   }
 }
 
-async function missingAdditions(client: pg.Client, schema: string): Promise<Addition[]> {
-  return additionsNotIn((await client.query<SchemaObject>(LIST_OBJECTS, [schema])).rows);
+async function listObjects(client: pg.Client, schema: string): Promise<StoredObject[]> {
+  return (await client.query<StoredObject>(LIST_OBJECTS, [schema])).rows;
 }
 
-export function additionsNotIn(objects: readonly SchemaObject[]): Addition[] {
-  return ADDITIONS.filter((addition) => !objects.some(({ kind, name }) => kind === addition.kind && name === addition.name));
+function storedAs(addition: Addition, objects: readonly StoredObject[]): StoredObject | undefined {
+  return objects.find(({ kind, name }) => kind === addition.kind && name === addition.name);
+}
+
+/** Returns the additions that are absent or outdated. */
+export function additionsNotIn(objects: readonly StoredObject[]): Addition[] {
+  return ADDITIONS.filter((addition) => storedAs(addition, objects)?.is_outdated ?? true);
 }
 
 async function grant(client: pg.Client, schema: string, to: string): Promise<void> {

@@ -174,6 +174,7 @@ describePostgres('the versions of the schema', () => {
   it.each<[string, number, string]>([
     ['has version 1, this orchd needs 3', 1, ''],
     ['has version 2, this orchd needs 3', 2, ''],
+    ['is out of date', 3, ''],
     ['is out of date', 3, 'TABLE orchd.record'],
     ['is out of date', 3, 'FUNCTION orchd.insert_jobs'],
     ['is out of date', 3, 'FUNCTION orchd.enqueue'],
@@ -205,6 +206,44 @@ describePostgres('the versions of the schema', () => {
     await server.do(`DROP FUNCTION ${schema}.insert_jobs; DROP TABLE ${schema}.record`);
     await open();
     expect(await definitions()).toEqual(current);
+  });
+
+  describe.each<[string, () => Promise<unknown>]>([
+    ['opening', () => open()],
+    ['the printed script', () => psql(migrationScript(schema))],
+  ])('with the enqueue function of 1.1.0, %s', (_how, upgrade) => {
+    beforeEach(() => restore(3));
+
+    async function enqueue(args = ''): Promise<string> {
+      return ((await server.do(`SELECT ${schema}.enqueue('noop'${args}) AS id`)) as [{ id: string }])[0].id;
+    }
+    const storedFunction = (columns: string) => server.do(`SELECT ${columns} FROM pg_proc WHERE oid = '${schema}.enqueue'::regproc`);
+
+    it('gives new jobs the usual retries, and still recognizes repeated requests', async () => {
+      const spelledOut = `, max_attempts => 12, backoff_base => '1 second', backoff_cap => '1 hour'`;
+      const ids = [await enqueue(`, dedupe_key => 'a'`), await enqueue(`, dedupe_key => 'b'${spelledOut}`)];
+      await upgrade();
+      const id = await enqueue();
+      expect([await enqueue(`, dedupe_key => 'a'`), await enqueue(`, dedupe_key => 'b'${spelledOut}`)]).toEqual(ids);
+      expect(await enqueue(`, dedupe_key => 'b'`)).toBe(ids[1]);
+      await expect(enqueue(`, dedupe_key => 'a', max_attempts => 3`)).rejects.toMatchObject({ code: '23505' });
+      expect(await (await open()).get(id)).toMatchObject({ maxAttempts: 12, backoff: { baseMs: 1000, capMs: 3_600_000 } });
+    });
+
+    it('keeps the owner and the privileges of the function', async () => {
+      await server.do(`REVOKE ALL ON FUNCTION ${schema}.enqueue FROM PUBLIC, app`);
+      const before = await storedFunction('proowner, proacl::text');
+      await upgrade();
+      expect(await storedFunction('proowner, proacl::text')).toEqual(before);
+    });
+
+    it('leaves a SECURITY DEFINER function alone', async () => {
+      await server.do(`ALTER FUNCTION ${schema}.enqueue SECURITY DEFINER`);
+      const before = await storedFunction('pg_get_functiondef(oid)');
+      await upgrade();
+      await open(server.url('app'));
+      expect(await storedFunction('pg_get_functiondef(oid)')).toEqual(before);
+    });
   });
 
   it('reports the command to a role that owns the tables, but may not create objects in the schema', async () => {
