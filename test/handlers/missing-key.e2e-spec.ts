@@ -25,7 +25,7 @@ async function withQueue(options: Parameters<typeof createQueue>[0], use: (queue
 }
 
 describe.each([
-  ['no keys', []],
+  ['no keys', ['none']],
   ['a missing key', [OLD_KEY]],
 ])('a service with %s', (_, keys) => {
   it('costs no job of its HTTP workers, or of the threads of its remote clients', async () => {
@@ -45,7 +45,7 @@ describe.each([
     });
 
     const flags = ['--role', 'api', '--api-token', `worker:work:${TOKEN.worker},operator:read+operate:${TOKEN.operator}`];
-    const env: Record<string, string> = keys.length > 0 ? { ORCHD_ENCRYPTION_KEYS: keys.join() } : {};
+    const env = { ORCHD_ENCRYPTION_KEYS: keys.join() };
     const service = await services.start({ storage: 'wal', dataDir, flags, env });
     const claim = await fetch(`${service.url}/work/claim`, {
       method: 'POST',

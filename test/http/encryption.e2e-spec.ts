@@ -15,7 +15,7 @@ const PAYLOAD = { shop: 'Oslo', card: 'card-4242' };
 const [TOKEN, READER] = ['the-token-of-an-operator', 'the-token-of-a-reader'];
 const orchd = new ServiceFixture();
 
-function launch(dataDir: string, keys?: string, ...flags: string[]): ServiceProcess {
+function launch(dataDir: string, keys: string, ...flags: string[]): ServiceProcess {
   return orchd.launch({ dataDir, flags: ['--remote-types', 'mail', ...flags], env: { ORCHD_ENCRYPTION_KEYS: keys } });
 }
 
@@ -58,12 +58,12 @@ describe('a service with encryption keys', () => {
     for (const key of [KEY, OTHER_KEY]) expect(output).not.toContain(key.slice(0, 16));
   });
 
-  it('explains, lists, cancels and deletes a job after its keys were left out', async () => {
+  it('explains, lists, cancels and deletes a job after its keys were replaced with none', async () => {
     const dataDir = orchd.folder();
     const first = await launch(dataDir, KEY).ready();
     await addJobs(first);
     await first.stop();
-    const service = await launch(dataDir).ready();
+    const service = await launch(dataDir, 'none').ready();
     expect(await service.call('GET', '/jobs/ready')).toMatchObject({ status: 409, body: { code: 'conflict' } });
     const shown = await run(service, 'jobs', 'show', 'ready');
     expect(shown).toEqual({ code: 1, output: expect.stringContaining(`cannot be decrypted. It needs the key ${KEY_ID}`) as unknown });
@@ -79,7 +79,7 @@ describe('a service with encryption keys', () => {
     await addJobs(first);
     await first.post('/jobs/dead/start-over', { payload: {} });
     await first.stop();
-    const service = await launch(dataDir).ready();
+    const service = await launch(dataDir, 'none').ready();
     expect((await service.call('GET', '/bulk/retry?all=true')).body).toMatchObject({ skipped: 1, skipped_by: [], missing_key: 1 });
     expect((await run(service, 'jobs', 'retry', '--all', '--yes')).output).toContain('skipping 1 job: 1 whose encryption key is missing');
   });

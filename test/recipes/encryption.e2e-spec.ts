@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createStorage } from 'orchd/storage';
 import { Guide } from '../harness/guide.js';
-import { command, describeWith, eventually, JobClient, listAll, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { command, describeWith, JobClient, listAll, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 
 jest.setTimeout(300_000);
@@ -122,7 +122,7 @@ describeWith([REDIS], 'changing keys under load', () => {
 
     /** Resolves with the ids of the keys that the stored payloads and schedules need. */
     async function storedKeyIds(): Promise<Set<string>> {
-      const storage = await createStorage({ storage: 'redis', redisUrl: redis.server.url });
+      const storage = await createStorage({ storage: 'redis', redisUrl: redis.server.url, encryptionKeys: ['none'] });
       await storage.open();
       const texts = (await storage.list({ limit: 1000 })).jobs.map(({ payload }) => payload);
       texts.push(...(await storage.schedules()).map(({ text }) => text));
@@ -195,9 +195,8 @@ describeWith([REDIS], 'changing keys under load', () => {
     expect(readFileSync(ledger, 'utf8').trim().split('\n').toSorted()).toEqual(cards.toSorted());
     expect(started.flatMap(({ log }) => log).filter(({ msg }) => msg.includes('decrypt'))).toEqual([]);
 
-    const deliberate = await start('none', '--role', 'api');
-    const forgetful = await start(undefined, '--role', 'api');
-    await eventually('the warning about plain text', () => forgetful.log.some(({ msg }) => msg.includes('stores plain text')));
-    expect(JSON.stringify(deliberate.log)).not.toContain('stores plain text');
+    await start('none', '--role', 'api');
+    await expect(start(undefined, '--role', 'api')).rejects.toThrow();
+    expect(await started.at(-1)!.exited).toMatchObject({ code: 78 });
   });
 });

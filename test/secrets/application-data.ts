@@ -81,7 +81,7 @@ export function handlersOf({ at }: Secrets, folder: string): CreateQueueOptions[
 
 /** Returns what a storage without keys would hold for this request. That plain digest would confirm a guess of the payload. */
 async function plainFingerprintOf(request: JobRequest): Promise<string> {
-  const queue = await createQueue({ storage: 'memory', encryptionKeys: [], log: SILENT });
+  const queue = await createQueue({ storage: 'memory', encryptionKeys: ['none'], log: SILENT });
   const enqueue = jest.spyOn(queue.internals.storage, 'enqueue');
   await queue.enqueue(request);
   await queue.close();

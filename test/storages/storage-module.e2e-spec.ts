@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createQueue } from 'orchd';
-import { eventually, freePort, JobClient, ServiceFixture, type JobView } from '../harness/index.js';
+import { freePort, JobClient, ServiceFixture, type JobView } from '../harness/index.js';
 import { InstalledApp } from '../harness/installed-app.js';
 
 jest.setTimeout(300_000);
@@ -65,15 +65,15 @@ it.each([
   expect(service.log).toContainEqual(expect.objectContaining({ storage: 'memory' }));
 });
 
-it('encrypts the adapter, and warns if the keys are forgotten', async () => {
+it('encrypts the adapter, and exits with 78 if the keys are forgotten', async () => {
   const module = write('wal.cjs', "module.exports = new (require('orchd/storage/wal').WalStorageAdapter)({ dir: 'encrypted' });");
   const first = await launch(module, { ORCHD_ENCRYPTION_KEYS: KEY }).ready();
   const { id } = (await first.post<JobView>('/jobs', { type: 'simulated', payload: { work_ms: 1 }, delay_ms: 3_600_000 })).body;
   expect(JSON.stringify(await new JobClient(first).get(id))).toContain('work_ms');
   await first.stop();
-  const second = await launch(module).ready();
-  await expect(new JobClient(second).get(id)).rejects.toThrow('cannot be decrypted');
-  await eventually('the warning', () => second.stdout.includes('stores plain text'));
+  const second = launch(module);
+  expect(await second.exited).toMatchObject({ code: 78 });
+  expect(second.stdout + second.stderr).toContain('would store plain text');
 });
 
 it.each([

@@ -3,7 +3,7 @@ import { expect, it } from '@jest/globals';
 import { createQueue, type WorkflowContext } from 'orchd';
 import { StorageAdapter } from '../../libs/storage/src/contract/index.js';
 import { KEY_A } from '../../libs/storage/src/encryption/keys.fixture.js';
-import { describeWith } from '../harness/index.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
 import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 function memberNames(prototype: object | null): string[] {
@@ -13,13 +13,22 @@ function memberNames(prototype: object | null): string[] {
 }
 
 describeWith([HISTORY], `an adapter that extends the contract of ${LAST_RELEASE}`, () => {
+  const orchd = new ServiceFixture();
+
   // The default of a new method exists only in this copy of the base class, so `createStorage` would have to supply it.
   it('has every method of the current contract', async () => {
     const adapter = await (await importRelease()).createStorage({ storage: 'memory' });
-    // Only the adapter's own base class calls the `do...` methods.
-    const names = memberNames(StorageAdapter.prototype).filter((name) => !/^do[A-Z]/.test(name));
+    // Only the adapter's own base class calls the `do...` methods. `createStorage` works without `setOpenCheck`.
+    const names = memberNames(StorageAdapter.prototype).filter((name) => !/^do[A-Z]/.test(name) && name !== 'setOpenCheck');
     expect(names).toEqual(expect.arrayContaining(['enqueue', 'listRecords', 'open']));
     expect(names.filter((name) => !(name in adapter))).toEqual([]);
+  });
+
+  it('does not open an encrypted storage without keys', async () => {
+    const dataDir = orchd.folder();
+    await (await createQueue({ storage: 'wal', dataDir, encryptionKeys: [KEY_A] })).close();
+    const adapter = await (await importRelease()).createStorage({ storage: 'wal', dataDir });
+    await expect(createQueue({ adapter })).rejects.toThrow('would store plain text');
   });
 
   it.each(['without', 'with'])('runs a workflow and a bulk action %s encryption', async (word) => {

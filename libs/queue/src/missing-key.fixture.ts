@@ -31,7 +31,7 @@ export class MixedFleet {
   }
 
   blind(options: CreateQueueOptions = {}): Promise<Queue> {
-    const encryptionKeys = { 'no keys': [], 'a missing key': [OLD_KEY], 'damaged values': [OLD_KEY, NEW_KEY] }[this.cause];
+    const encryptionKeys = { 'no keys': ['none'], 'a missing key': [OLD_KEY], 'damaged values': [OLD_KEY, NEW_KEY] }[this.cause];
     return this.#start({ ...options, adapter: this.#connect(this.cause === 'damaged values'), encryptionKeys });
   }
 

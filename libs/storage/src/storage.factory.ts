@@ -5,16 +5,15 @@ import { parseRedisUrl, splitRedisUrl } from './adapters/redis/connection/redis-
 import { streamUrl } from './adapters/remote/stream-url.js';
 import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contract/index.js';
 import { encryptedStorage } from './encryption/encrypted-storage.js';
-import { watchForForgottenKeys } from './encryption/forgotten-keys.js';
-import { readVariable } from './settings/setting-text.js';
+import { allowEncrypted, rejectingEncrypted } from './encryption/forgotten-keys.js';
 import { refuseMisspelledVariables, requireStorageChoice } from './settings/mistaken-settings.js';
 import { checkExpanded } from './settings/setting-slips.js';
 import {
+  hasKeySetting,
   refuseUnknownSettings,
   resolveEncryptionKeys,
   resolveLockWait,
   resolveStorageSettings,
-  STORAGE_SETTINGS,
   type PemSetting,
   type StorageSettings,
 } from './settings/storage.settings.js';
@@ -38,8 +37,8 @@ export function createStorage(settings: StorageSettings = {}): Promise<StorageAd
 export async function createStorageFor(owner: string, settings: StorageSettings): Promise<StorageAdapter> {
   const keys = resolveEncryptionKeys(settings);
   const storage = await createPlainStorage(owner, settings);
-  const hasSetting = keys.length > 0 || (settings.encryptionKeys ?? readVariable(process.env, STORAGE_SETTINGS.encryptionKeys)) != null;
-  watchForForgottenKeys(storage, hasSetting, settings.warn);
+  if (!hasKeySetting(settings)) return rejectingEncrypted(storage);
+  allowEncrypted(storage, keys);
   return keys.length === 0 ? storage : encryptedStorage(storage, keys, settings);
 }
 

@@ -156,7 +156,7 @@ function readValues(flags: Flags, environment: NodeJS.ProcessEnv, problems: stri
       // The last use of a flag wins, so that the flags of a wrapper script can be overridden.
       text = flagValues.at(-1) ?? fromEnvironment(environment, definition);
       values[name] = definition.parse(bareText(text ?? definition.default), text ?? definition.default);
-      // The storage warns about forgotten keys, so the default must not look like an explicit `none`.
+      // An encrypted storage does not open without this setting, so the default must not look like an explicit `none`.
       if (name === 'encryptionKeys' && text === undefined) values[name] = undefined;
       given.push({ definition, flagValues, text });
     } catch (error) {

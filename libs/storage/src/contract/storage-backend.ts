@@ -41,6 +41,7 @@ export abstract class StorageBackend {
   #opening: Promise<void> | null = null;
   #closing: Promise<void> | null = null;
   #stopWork: (() => Promise<void>) | undefined;
+  #openCheck: (() => Promise<void>) | undefined;
   readonly #listeners = new Set<(event: StorageEvent) => void>();
   /** These serve an adapter without the `records` or `broadcasts` capability. */
   readonly #localRecords = new RecordTable(systemClock);
@@ -64,6 +65,16 @@ export abstract class StorageBackend {
     if (!this.#opening) return this.#closing ?? Promise.resolve();
     this.#closing ??= this.#close(this.#opening);
     return this.#closing;
+  }
+
+  /**
+   * Sets or removes a check that every `open` must pass before the storage accepts calls. Only the calls that the check makes synchronously
+   * are let through. If the check rejects, the storage is closed again, and `open` rejects with that error.
+   *
+   * @internal
+   */
+  setOpenCheck(check: (() => Promise<void>) | undefined): void {
+    this.#openCheck = check;
   }
 
   /** Returns a snapshot of the adapter's health without waiting. */
@@ -358,6 +369,7 @@ export abstract class StorageBackend {
       // Let `open` assign #opening first. Otherwise a synchronous throw would stay there and fail every later `open`.
       await Promise.resolve();
       await this.doOpen();
+      if (this.#openCheck) await this.#pass(this.#openCheck);
       this.#state = 'open';
       this.#stopWork = whileOpen.get(this)?.();
     } catch (error) {
@@ -366,6 +378,19 @@ export abstract class StorageBackend {
       throw error;
     } finally {
       clearInterval(keepAlive);
+    }
+  }
+
+  async #pass(check: () => Promise<void>): Promise<void> {
+    try {
+      this.#state = 'open';
+      const checking = check();
+      this.#state = 'opening';
+      await checking;
+    } catch (error) {
+      this.#state = 'closing';
+      await this.doClose();
+      throw error;
     }
   }
 

@@ -1,18 +1,19 @@
 // Wraps an adapter, so that it stores only ciphertext while everything above it sees plain text (ADR 0075).
 import { hasCode, InvalidArgumentError, systemClock } from '../contract/index.js';
-import type { StorageAdapter, StorageCapabilities, StorageHealth } from '../contract/index.js';
+import type { StorageAdapter, StorageHealth } from '../contract/index.js';
 import type { StorageSettings } from '../settings/storage.settings.js';
 import { Cipher } from './cipher.js';
 import { fieldsOf } from './ciphertext.js';
 import { jobMethods } from './job-methods.js';
 import { KeyCheck } from './key-check.js';
+import { overlay } from './overlay.js';
 import { sharedMethods } from './shared-methods.js';
 
 const REMINDER_MS = 3_600_000;
 
 /** These members carry no application data, except that an export stays encrypted. Any other member must be wrapped in order to compile. */
 type Unwrapped =
-  | ('capabilities' | 'close' | 'subscribe' | 'nextLeaseExpiryMs' | 'wallTime' | 'exportAll')
+  | ('capabilities' | 'close' | 'setOpenCheck' | 'subscribe' | 'nextLeaseExpiryMs' | 'wallTime' | 'exportAll')
   | ('release' | 'requeue' | 'reap' | 'refund' | 'readyDueJobs' | 'deleteJob' | 'prune' | 'bareJobs')
   | ('counts' | 'recentCounts' | 'queues' | 'queueStates' | 'backlog' | 'pendingJobs' | 'groups')
   | ('pause' | 'resume' | 'isPaused' | 'pauseGroup' | 'resumeGroup');
@@ -56,7 +57,7 @@ export function encryptedStorage(
     return { ...fieldsOf(health), state: 'opening', writable: false, reason: 'the encryption keys are being checked' };
   }
 
-  return overlay(adapter, cipher.keyIds, {
+  const wrapped: Wrapped = {
     ...after(check, methods),
     health: () => whileChecking(adapter.health()),
     checkHealth: () => adapter.checkHealth().then(whileChecking),
@@ -69,7 +70,8 @@ export function encryptedStorage(
         throw error;
       });
     },
-  });
+  };
+  return overlay(adapter, wrapped, cipher.keyIds);
 }
 
 /** Holds calls back until the keys have been checked. From then on, each call reaches the adapter synchronously, and so keeps its order. */
@@ -79,28 +81,4 @@ function after<Methods extends object>(check: KeyCheck, methods: Methods): Metho
     (...args) => (check.hasPassed ? method(...args) : check.run().then(() => method(...args))),
   ]);
   return Object.fromEntries(entries) as Methods;
-}
-
-/**
- * Returns an object that has these methods, and the adapter's members otherwise. Patching the adapter would make its own calls see plain
- * text. Assignments go to the overlay, so a test's spy replaces the wrapper's method.
- */
-function overlay(adapter: StorageAdapter, encryptionKeyIds: readonly string[], methods: Wrapped): StorageAdapter {
-  const own = Object.assign(Object.create(Object.getPrototypeOf(adapter) as object) as StorageAdapter, methods);
-  // Adapters replace their capabilities when these change, and callers read them for every job.
-  const extended = new WeakMap<StorageCapabilities, StorageCapabilities>();
-  return new Proxy(own, {
-    has: (target, name) => name in target || name in adapter,
-    get(target, name): unknown {
-      if (Object.hasOwn(target, name) || name === 'constructor') return Reflect.get(target, name);
-      if (name === 'capabilities') {
-        const { capabilities } = adapter;
-        if (!extended.has(capabilities)) extended.set(capabilities, { ...fieldsOf(capabilities), encryptionKeyIds });
-        return extended.get(capabilities);
-      }
-      const member: unknown = Reflect.get(adapter, name);
-      // Methods need the adapter itself for its private fields.
-      return typeof member === 'function' ? member.bind(adapter) : member;
-    },
-  });
 }

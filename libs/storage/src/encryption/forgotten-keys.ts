@@ -1,37 +1,48 @@
-import type { StorageAdapter } from '../contract/index.js';
+// Keeps a process that lacks the key setting from storing plain text in an encrypted storage.
+import { InvalidArgumentError, OrchdError, type StorageAdapter } from '../contract/index.js';
 import { processWide } from '../contract/process-wide.js';
-import { clearTimeout, setTimeout } from '../contract/real-time.js';
-import { whileOpen } from '../contract/storage-backend.js';
-import type { StorageSettings } from '../settings/storage.settings.js';
-import { KEY_RECORDS } from './ciphertext.js';
+import { KEY_RECORDS, NO_KEY } from './ciphertext.js';
 import { SINCE } from './key-check.js';
+import { overlay } from './overlay.js';
 
-/** A read at the start would overlap a producer's first call, and so open a second connection. */
-const DELAY_MS = 2000;
-const WARNING =
-  'this process stores plain text in a storage that has been encrypted. Set encryptionKeys or ORCHD_ENCRYPTION_KEYS to your keys, or to none if this is intended';
+/** The adapters whose key setting is `none`. The factory sees one again, without that setting, if its result is passed on as `adapter`. */
+const plainOnPurpose = processWide('plainOnPurpose', new WeakSet<StorageAdapter>());
 
-/** Adapters that have a key setting or have been checked. The factory sees one twice if its result is passed on as `adapter`. */
-const exempt = processWide('checkedForKeys', new WeakSet<StorageAdapter>());
+/** Lets an adapter that has a key setting open an encrypted storage. */
+export function allowEncrypted(storage: StorageAdapter, keys: readonly string[]): void {
+  if (keys.length === 0) plainOnPurpose.add(storage);
+  if (hasOpenCheck(storage)) storage.setOpenCheck(undefined);
+}
 
-/** Without a key setting, warns shortly after the storage has opened if a process has ever encrypted it. */
-export function watchForForgottenKeys(storage: StorageAdapter, hasSetting: boolean, warn: StorageSettings['warn']): void {
-  if (hasSetting) exempt.add(storage);
-  if (hasSetting || warn === undefined) return;
-
-  const check = async (): Promise<void> => {
-    // The keys of a `remote` storage belong to its service. During an outage, a waiting read would keep the process alive.
-    if (exempt.has(storage) || ['memory', 'remote'].includes(storage.capabilities.kind) || !storage.health().writable) return;
-    exempt.add(storage);
-    if ((await storage.listRecords(KEY_RECORDS)).some(({ name }) => name === SINCE)) warn(WARNING, {});
-  };
-  const startOtherWork = whileOpen.get(storage);
-  whileOpen.set(storage, () => {
-    const stopOtherWork = startOtherWork?.();
-    const timer = setTimeout(() => void check().catch(() => undefined), DELAY_MS).unref();
-    return async () => {
-      clearTimeout(timer);
-      await stopOtherWork?.();
-    };
+/** Resolves with a storage whose `open` rejects if a process has ever encrypted it. An adapter that is already open is checked at once. */
+export async function rejectingEncrypted(storage: StorageAdapter): Promise<StorageAdapter> {
+  const { kind, encryptionKeyIds } = storage.capabilities;
+  // The keys of a `remote` storage belong to its service.
+  if (kind === 'memory' || kind === 'remote' || encryptionKeyIds || plainOnPurpose.has(storage)) return storage;
+  if (['open', 'full'].includes(storage.health().state)) await assertNeverEncrypted(storage);
+  if (hasOpenCheck(storage)) {
+    storage.setOpenCheck(() => assertNeverEncrypted(storage));
+    return storage;
+  }
+  return overlay(storage, {
+    async open() {
+      await storage.open();
+      await assertNeverEncrypted(storage).catch(async (error: unknown) => {
+        await storage.close();
+        throw error;
+      });
+    },
   });
+}
+
+/** An adapter that extends its own copy of 1.1.0 does not inherit the hook. */
+function hasOpenCheck(storage: Partial<StorageAdapter>): boolean {
+  return storage.setOpenCheck !== undefined;
+}
+
+async function assertNeverEncrypted(storage: StorageAdapter): Promise<void> {
+  if (!(await storage.listRecords(KEY_RECORDS)).some(({ name }) => name === SINCE)) return;
+  const problem = 'the storage has been encrypted, but this process has no keys and would store plain text';
+  const advice = `Set encryptionKeys or ORCHD_ENCRYPTION_KEYS to your keys, or to ${NO_KEY} if plain text is intended`;
+  throw new OrchdError('storage_unavailable', `${problem}. ${advice}`, { cause: new InvalidArgumentError('encryptionKeys', problem) });
 }

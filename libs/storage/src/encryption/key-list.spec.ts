@@ -81,7 +81,13 @@ it('warns, without a key, if the option overrides the variable', () => {
   const env = { ORCHD_ENCRYPTION_KEYS: `${A}, ${B}` };
   const warning = 'ORCHD_ENCRYPTION_KEYS has no effect: the option encryptionKeys is set in code and takes precedence';
   expect(unusedSettingWarnings({ encryptionKeys: [A, B] }, env)).toEqual([]);
-  for (const encryptionKeys of [[B, A], []]) expect(unusedSettingWarnings({ encryptionKeys }, env)).toEqual([warning]);
+  for (const encryptionKeys of [[B, A], ['none']]) expect(unusedSettingWarnings({ encryptionKeys }, env)).toEqual([warning]);
+});
+
+it('reads the variable if the option is an empty array', () => {
+  const env = { ORCHD_ENCRYPTION_KEYS: A };
+  expect(resolveEncryptionKeys({ encryptionKeys: [] }, env)).toEqual([A]);
+  expect(unusedSettingWarnings({ encryptionKeys: [] }, env)).toEqual([]);
 });
 
 it.each([

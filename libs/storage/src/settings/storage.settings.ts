@@ -119,7 +119,8 @@ export interface StorageSettings extends RedisAccess {
   /**
    * Encrypts payloads, results, steps, signals, errors, logs and schedules before they are stored, also with a custom `adapter`. Each key is
    * 32 bytes in Base64. The first one encrypts, and all of them decrypt. With `none` as the first entry, plain text is stored. With `remote`,
-   * set the keys on the service instead. Variable: `ORCHD_ENCRYPTION_KEYS` or `ORCHD_ENCRYPTION_KEYS_FILE`. Default: no encryption.
+   * set the keys on the service instead. Variable: `ORCHD_ENCRYPTION_KEYS` or `ORCHD_ENCRYPTION_KEYS_FILE`. An empty array counts as no
+   * setting. Default: no encryption, and a storage that has ever been encrypted fails to open.
    */
   readonly encryptionKeys?: readonly string[];
   /** A custom adapter. It replaces the built-in storages, so their settings are ignored. */
@@ -288,12 +289,22 @@ export function resolveSetting<K extends keyof StorageFlags>(
   }
 }
 
+/** An empty array counts as no setting, because it is usually the fallback for a variable that is missing. */
+export function keysInCode({ encryptionKeys }: StorageSettings): readonly string[] | undefined {
+  return Array.isArray(encryptionKeys) && encryptionKeys.length === 0 ? undefined : encryptionKeys;
+}
+
+/** Returns whether the option or the variable is set, either to keys or to `none`. */
+export function hasKeySetting(settings: StorageSettings): boolean {
+  return (keysInCode(settings) ?? readVariable(process.env, STORAGE_SETTINGS.encryptionKeys)) != null;
+}
+
 /** Returns an empty array if there is no key. Throws `invalid_argument`, without the value, for an entry that is not a key. */
 export function resolveEncryptionKeys(settings: StorageSettings, env: NodeJS.ProcessEnv = process.env): readonly string[] {
-  if (Array.isArray(settings.encryptionKeys) && settings.encryptionKeys.length === 0) return [];
+  const encryptionKeys = keysInCode(settings);
   const entries = rephrased(
-    () => resolveSetting('encryptionKeys', settings, env),
-    (field, problem) => new InvalidArgumentError(settings.encryptionKeys == null ? field : 'encryptionKeys', problem),
+    () => resolveSetting('encryptionKeys', { encryptionKeys }, env),
+    (field, problem) => new InvalidArgumentError(encryptionKeys == null ? field : 'encryptionKeys', problem),
   );
   return entries.at(-1) === NO_KEY ? [] : entries;
 }

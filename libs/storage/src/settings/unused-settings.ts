@@ -1,6 +1,6 @@
 import { isSwappable } from './mistaken-settings.js';
 import { environmentName, environmentText, missingUrlFileWarning } from './setting-text.js';
-import { resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
+import { keysInCode, resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
 import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 
 type Option = keyof StorageFlags | 'postgresPassword' | 'credentials';
@@ -48,6 +48,7 @@ function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.Proces
 /** An option that only repeats its variable, as one taken from `ConfigService` does, overrides nothing. */
 function isOverridden(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): boolean {
   if (settings[option] === undefined || option === 'postgresPassword' || option === 'credentials') return false;
+  if (option === 'encryptionKeys' && keysInCode(settings) === undefined) return false;
   try {
     if (option === 'lockWaitMs') return resolveLockWait(undefined, 0, env) !== settings.lockWaitMs;
     return String(resolveSetting(option, {}, env)) !== String(resolveSetting(option, settings, env));

@@ -15,7 +15,8 @@ export const HEALTH_EVERY_MS = 2000;
 /** The methods of the contract that the stream carries. */
 export type CallName = Exclude<
   keyof StorageAdapter,
-  'capabilities' | 'open' | 'close' | 'health' | 'checkHealth' | 'nextLeaseExpiryMs' | 'subscribe' | 'exportAll' | 'recentCounts'
+  | ('capabilities' | 'open' | 'setOpenCheck' | 'close' | 'health' | 'checkHealth')
+  | ('nextLeaseExpiryMs' | 'subscribe' | 'exportAll' | 'recentCounts')
 >;
 
 interface CallTraits {
