@@ -3,7 +3,6 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { Certificates } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
-import { Guide } from '../harness/guide.js';
 import { JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
 const orchd = new ServiceFixture();
@@ -53,14 +52,11 @@ describe('a job of type http', () => {
     expect(server.seen).toEqual(Array(2).fill({ method: 'POST', authorization: 'me', body: '{"a":1}' }));
   });
 
-  it("hides its credentials from readers with the guide's command", async () => {
-    const env = { ADMIN_TOKEN: 'a'.repeat(16), READ_TOKEN: 'r'.repeat(16) };
-    const script = new Guide('guides/http-jobs.md').section('The payload').source(0, 'sh').replace(' orchd ', ' exec "$0" "$@" ');
-    const service = await orchd.start({ wrapper: ['sh', '-c', script], env });
-    const job = { id: 'a', type: 'http', delay_ms: 3_600_000, payload: { url: 'http://127.0.0.1:1', headers: { Authorization: 'me' } } };
-    await service.post('/jobs', job, { authorization: `Bearer ${env.ADMIN_TOKEN}` });
-    const { body } = await service.call('GET', '/jobs/a', { headers: { authorization: `Bearer ${env.READ_TOKEN}` } });
-    expect(body).toHaveProperty('payload.headers.Authorization', '[redacted]');
+  it('masks the value of any header that a failed response repeats', async () => {
+    const server = await target((_, response) => response.writeHead(403).end('unknown a-credential'));
+    const service = await orchd.start({ flags: ['--http-allow', server.host] });
+    const job = await run(service, { url: server.url, headers: { 'X-Shop': 'a-credential' } }, 'dead');
+    expect(job).toMatchObject({ error: { message: 'the response was 403: unknown [secret]' } });
   });
 
   it('does not send a POST again after a 301 or 302 from https to http', async () => {

@@ -6,7 +6,7 @@ export interface AccessDto {
   /** The name of the token or user. It is `api-token` for a token without a name, and `anonymous` if the API is open. */
   readonly name: string;
   readonly scopes: readonly Scope[];
-  /** Whether parts of payloads are masked for this caller. */
+  /** Whether the `redact` option masks parts of payloads for this caller. */
   readonly redacted: boolean;
 }
 

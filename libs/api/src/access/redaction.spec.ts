@@ -19,7 +19,7 @@ it.each([
   ['*', 'text', X],
 ])('the path %s masks %j', (path, payload, expected) => {
   const before = structuredClone(payload);
-  expect(new Redaction({ redact: [path] }).mask({} as HttpRequest, { payload }).payload).toEqual(expected);
+  expect(new Redaction({ redact: [path] }).mask({} as HttpRequest, { type: 't', payload }).payload).toEqual(expected);
   expect(payload).toEqual(before);
 });
 

@@ -3,6 +3,7 @@ import type { SavedEntry } from '@orchd/queue';
 import { InvalidArgumentError } from '@orchd/storage/core';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { callerOf, type Scope } from './caller.js';
+import { maskCredentials, type PayloadHolder } from './http-credentials.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { isJsonObject } from '../validation/check.js';
 
@@ -40,7 +41,7 @@ export function assertRedactPaths(paths: readonly string[]): void {
 }
 
 /**
- * Applies the `redact` option. A route that does not require `operate` must pass each job or schedule through `mask` before it returns,
+ * Applies the `redact` option, and hides the credentials of `http` jobs. A route that does not require `operate` must pass each job or schedule through `mask` before it returns,
  * excerpts or searches the payload, and other values through `maskValue`. Only a worker's claim is exempt.
  */
 @Injectable()
@@ -51,16 +52,24 @@ export class Redaction {
     this.#paths = redact.map((path) => path.toLowerCase().split('.'));
   }
 
-  /** Returns whether values of this kind are masked for the caller of this request. */
+  /** Returns whether `redact` masks values of this kind for the caller of this request. */
   appliesTo(request: HttpRequest, kind: ValueKind = 'payload'): boolean {
-    return this.#paths.length > 0 && !EXEMPT_SCOPES[kind].some((scope) => callerOf(request).scopes.includes(scope));
+    return this.#paths.length > 0 && !isExempt(request, kind);
   }
 
   /** Returns a job or a schedule as the caller of this request may see it. The original is not changed. */
-  mask<T extends { readonly payload: unknown }>(request: HttpRequest, holder: T): T {
+  mask<T extends PayloadHolder>(request: HttpRequest, original: T): T {
+    // The credentials are masked first, because their echoes cannot be found once a path has hidden them.
+    const holder = this.maskCredentials(request, original);
     if (!this.appliesTo(request)) return holder;
     const payload = masked(holder.payload, this.#paths);
     return { ...holder, payload, ...('result' in holder && { result: this.maskValue(request, 'result', holder.result) }) };
+  }
+
+  /** Does the part of `mask` that needs no option. A caller who awaits results gets the response unchanged. */
+  maskCredentials<T extends PayloadHolder>(request: HttpRequest, holder: T): T {
+    if (holder.type !== 'http' || isExempt(request, 'payload')) return holder;
+    return { ...maskCredentials(holder), ...('result' in holder && isExempt(request, 'result') && { result: holder.result }) };
   }
 
   maskValue(request: HttpRequest, kind: ValueKind, value: unknown): unknown {
@@ -80,6 +89,11 @@ export class Redaction {
     const skipped = Array.isArray(step.skipped) ? masked(step.skipped, [['reason']]) : undefined;
     return { ...step, value: masked(step.value, this.#paths), skipped };
   }
+}
+
+/** Returns whether the caller of this request sees values of this kind unmasked. */
+export function isExempt(request: HttpRequest, kind: ValueKind): boolean {
+  return EXEMPT_SCOPES[kind].some((scope) => callerOf(request).scopes.includes(scope));
 }
 
 function masked(value: unknown, paths: readonly Path[], depth = 0): unknown {

@@ -12,7 +12,7 @@ export {
   waitText,
 } from './job-wording.js';
 export { keysText } from './key-wording.js';
-export { escapeControls, maskerFor, maskJob, maskMeta, maskText } from './masking.js';
+export { escapeControls, headerSecrets, maskerFor, maskJob, maskMeta, maskText } from './masking.js';
 export { findRoundedInteger } from './rounded-integer.js';
 export { timelineScale, type TimelineSpan } from './timeline-scale.js';
 export { childLabel, entryText, stepSummary } from './timeline-wording.js';

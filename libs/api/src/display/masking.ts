@@ -1,6 +1,6 @@
 import type { TimelineEntryDto } from '../jobs/timeline.dto.js';
 
-const MASK = '[secret]';
+export const MASK = '[secret]';
 
 /** Control, formatting and other invisible characters. Joiners and variation selectors are kept, because letters and emoji need them. */
 const INVISIBLE = /(?!\u200c|\u200d|\p{VS})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu;
@@ -46,9 +46,21 @@ export function maskMeta(meta: Readonly<Record<string, string>>): Record<string,
   return maskValue(meta) as Record<string, string>;
 }
 
+/** These headers hold no credentials, and messages often need their values. */
+const PLAIN_HEADER = /^(accept|content-|idempotency-key$|user-agent$)/i;
+/** A shorter value of a header with an ordinary name is more likely a tenant or a version than a credential. */
+const MIN_HEADER_SECRET_LENGTH = 8;
+
+/** Returns the header values that could be credentials, because a receiver can expect one under any name. */
+export function headerSecrets(headers: unknown): string[] {
+  return Object.entries(headers ?? {})
+    .flatMap(([name, value]) => (typeof value === 'string' && !PLAIN_HEADER.test(name) ? [value, ...value.split(' ')] : []))
+    .filter((value) => value.length >= MIN_HEADER_SECRET_LENGTH);
+}
+
 /** Returns a function that masks the credentials of an HTTP request in any string that repeats them, as servers do in error responses. */
-export function maskerFor(request: unknown): (text: string) => string {
-  const secrets = [...new Set(findSecrets(request).flatMap((secret) => [secret, decoded(secret)]))]
+export function maskerFor(request: unknown, moreSecrets: readonly string[] = []): (text: string) => string {
+  const secrets = [...new Set([...findSecrets(request), ...moreSecrets].flatMap((secret) => [secret, decoded(secret)]))]
     .filter((secret) => secret.length >= MIN_SECRET_LENGTH && !/^(bearer|basic|token)$/i.test(secret))
     .sort((a, b) => b.length - a.length)
     .slice(0, MAX_SECRETS);
@@ -66,6 +78,7 @@ const QUOTING_FIELDS = [
   'error',
   'failure',
   'earlier_errors',
+  'earlierErrors',
   'log',
   'progress',
   'result',
@@ -80,9 +93,9 @@ const QUOTING_FIELDS = [
  * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the
  * `http` type are masked, because orchd does not know what other payloads mean.
  */
-export function maskJob<T extends { readonly type: string; readonly payload?: unknown }>(job: T): T {
+export function maskJob<T extends { readonly type: string; readonly payload?: unknown }>(job: T, moreSecrets?: readonly string[]): T {
   const isHttp = job.type === 'http';
-  const mask = isHttp ? maskerFor(job.payload) : maskText;
+  const mask = isHttp ? maskerFor(job.payload, moreSecrets) : maskText;
   const fields = Object.entries(job).map(([field, value]: [string, unknown]) => {
     if (field === 'payload' && isHttp)
       return [field, mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskPayloadText(text, mask)))];

@@ -12,14 +12,14 @@ const NOT_READ = '(not read after 16 MiB of payloads: open the job, or list fewe
 export async function readExcerpts(
   storage: StorageAdapter,
   jobs: readonly { id: string }[],
-  mask: (payload: unknown) => unknown,
+  mask: (payload: unknown, type: string) => unknown,
 ): Promise<(string | undefined)[]> {
   const excerpts: (string | undefined)[] = [];
   let [pageLength, longest] = [0, 0];
   const read = async ({ id }: { id: string }): Promise<string | undefined> => {
     // Operators list all jobs to find those that still need an old key, so with keys every payload is read.
     if (pageLength > MAX_LENGTH.page && !storage.capabilities.encryptionKeyIds) return NOT_READ;
-    const { payload = 'null', result } = (await storage.get(id)) ?? {};
+    const { type = '', payload = 'null', result } = (await storage.get(id)) ?? {};
     const [isFull, isTooLarge] = [pageLength > MAX_LENGTH.page, payload.length > MAX_LENGTH.payload];
     pageLength += payload.length;
     longest = Math.max(longest, payload.length + (result?.length ?? 0));
@@ -27,7 +27,7 @@ export async function readExcerpts(
     if (isTooLarge) return TOO_LARGE;
     if (isFull) return NOT_READ;
     const value = parsed(payload);
-    return value == null ? undefined : stepSummary({ kind: 'step', value: mask(value) }, EXCERPT_LENGTH);
+    return value == null ? undefined : stepSummary({ kind: 'step', value: mask(value, type) }, EXCERPT_LENGTH);
   };
   while (excerpts.length < jobs.length) {
     const count = READS_AT_A_TIME[excerpts.length > 0 && longest <= MAX_LENGTH.smallJob ? 'small' : 'other'];

@@ -59,13 +59,12 @@ export class JobEventsController implements OnModuleDestroy {
     responses: { 200: 'The events.', 404: 'The job does not exist.' },
   })
   async follow(@Req() http: HttpRequest<'id'>, @Res() reply: HttpReply): Promise<void> {
-    const mask = (value: unknown): unknown => this.redaction.maskValue(http, 'result', value);
     const gone = whenGone(reply);
     // The response starts with its first event, so that an error before that is an ordinary error response.
     let response: ServerResponse | undefined;
     const stop = await this.queue.watch({ id: http.params.id }, (event) => {
       response ??= this.#start(reply);
-      write(response, `event: ${event.kind}\ndata: ${JSON.stringify(dataOf(event, mask))}\n\n`);
+      write(response, `event: ${event.kind}\ndata: ${JSON.stringify(dataOf(event, this.redaction, http))}\n\n`);
       // Node sends the headers of a response to HEAD only when the response is finished.
       if (http.method === 'HEAD' || (event.kind === 'state' && LAST_STATES.includes(event.state))) response.end();
     });
@@ -94,12 +93,12 @@ export class JobEventsController implements OnModuleDestroy {
 }
 
 /** The payload is never sent, because it can be large or masked. */
-function dataOf(event: LiveEvent, mask: (value: unknown) => unknown): unknown {
-  if (event.kind === 'message') return mask(event.message);
+function dataOf(event: LiveEvent, redaction: Redaction, http: HttpRequest): unknown {
+  if (event.kind === 'message') return redaction.maskValue(http, 'result', event.message);
   if (event.kind === 'progress') return event.progress;
   if (event.kind === 'children') return event.childCounts;
   const { id, state, job } = event;
   if (job === undefined) return { id, state };
-  const { progress, result, error } = toJobDto(job);
-  return { id, state, progress, result: mask(result), error };
+  const { progress, result, error } = toJobDto(redaction.mask(http, job));
+  return { id, state, progress, result, error };
 }

@@ -20,7 +20,7 @@ export async function findJobs(
   storage: StorageAdapter,
   reasons: WaitReasons,
   query: ListJobsQueryDto,
-  mask: (payload: unknown) => unknown,
+  mask: (payload: unknown, type: string) => unknown,
 ): Promise<JobPageDto> {
   const filter = toJobFilter(query);
   const { meta, group, uniqueKey, createdFrom, createdBefore, text, waitsFor, parent, error, exceptErrors } = filter;

@@ -12,7 +12,8 @@ import { readBatch, readJobTree, type PayloadRules } from './job-request.js';
 import { findJobs } from './job-search.js';
 import type { TimelineDto } from './timeline.dto.js';
 import { Operation } from '../http/operation.js';
-import { Redaction } from '../access/redaction.js';
+import { isExempt, Redaction } from '../access/redaction.js';
+import { isJsonObject } from '../validation/check.js';
 import { readQuery } from '../validation/dto-check.js';
 import { toAcceptedJobDto, toJobDto, toTimelineDto } from './job-responses.js';
 import { WaitReasons } from './wait-reasons.js';
@@ -108,7 +109,7 @@ export class JobsController {
       // A client that leaves is not an internal error.
       throw error === signal.reason ? new OrchdError('not_finished', 'the client stopped waiting') : error;
     });
-    return { result: this.redaction.maskValue(http, 'result', result) };
+    return { result: this.redaction.maskValue(http, 'result', await this.#withoutEchoes(http, http.params.id, result)) };
   }
 
   /** List the steps or the children of a job. */
@@ -124,7 +125,11 @@ export class JobsController {
     const { values, nextCursor } = await this.queue.saved(id, readQuery(SavedQueryDto, http));
     if (values.length === 0 && (await this.queue.getWithPlaceholders(id)) === null)
       throw new OrchdError('not_found', 'there is no such job');
-    const visible = values.map((entry) => ({ ...entry, value: this.redaction.maskSaved(http, entry) }));
+    const visible = [];
+    for (const entry of values) {
+      const value = entry.kind === 'child' ? await this.#withoutEchoes(http, entry.name, entry.value) : entry.value;
+      visible.push({ ...entry, value: this.redaction.maskSaved(http, { ...entry, value }) });
+    }
     return { values: visible, next_cursor: nextCursor };
   }
 
@@ -141,9 +146,20 @@ export class JobsController {
   @Get()
   @Operation({ id: 'listJobs', scope: 'read', query: ListJobsQueryDto, responses: { 200: 'A page of jobs.' } })
   list(@Req() http: HttpRequest): Promise<JobPageDto> {
-    return findJobs(this.queue, this.storage, this.waitReasons, readQuery(ListJobsQueryDto, http), (payload) =>
-      this.redaction.maskValue(http, 'payload', payload),
+    return findJobs(
+      this.queue,
+      this.storage,
+      this.waitReasons,
+      readQuery(ListJobsQueryDto, http),
+      (payload, type) => this.redaction.mask(http, { type, payload }).payload,
     );
+  }
+
+  /** The response to an `http` job can repeat its credentials. The job is read only if the result looks like such a response. */
+  async #withoutEchoes(http: HttpRequest, id: string, result: unknown): Promise<unknown> {
+    if (isExempt(http, 'result') || !isJsonObject(result) || typeof result.body !== 'string') return result;
+    const job = await this.queue.getWithPlaceholders(id);
+    return job === null ? result : this.redaction.maskCredentials(http, { ...job, result }).result;
   }
 }
 

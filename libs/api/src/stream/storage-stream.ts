@@ -67,8 +67,8 @@ export class StorageStream {
     const held = this.#held.get(caller.name) ?? new HeldJobs(this.storage, this.#startedAt);
     this.#held.set(caller.name, held);
     const connection = Symbol();
-    const mask = this.redaction.appliesTo(request) ? new StreamMask(this.redaction, request) : null;
     const isOperator = caller.scopes.includes('operate');
+    const mask = isOperator ? null : new StreamMask(this.redaction, request);
     const readsJobs = scopesOfCall('get', []).some((scope) => caller.scopes.includes(scope));
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);

@@ -1,13 +1,14 @@
 import { maskUserData } from '@orchd/queue/internal';
 import type { JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
 import type { CallName } from '@orchd/storage/internal';
+import type { PayloadHolder } from '../access/http-credentials.js';
 import type { Redaction, ValueKind } from '../access/redaction.js';
 import type { HttpRequest } from '../http/http-message.js';
 
 /** The notice of a done job can end with its result. */
 const DONE_NOTICE = /^(\S+ \S+ =\S+ )(.*)$/s;
 
-/** Applies the `redact` option to what one caller receives on the storage stream, where values are still in their stored form. */
+/** Applies `Redaction` to what one caller receives on the storage stream, where values are still in their stored form. */
 export class StreamMask {
   constructor(
     private readonly redaction: Redaction,
@@ -27,7 +28,7 @@ export class StreamMask {
     if (name === 'listRecords' && kind === 'outcome' && this.#hides('result')) return this.#outcomes(reply as SharedRecord[]);
     if (name !== 'schedules') return reply;
     return (reply as ScheduleRecord[]).map((record) => {
-      const schedule = JSON.parse(record.text) as { request: { payload: unknown } };
+      const schedule = JSON.parse(record.text) as { request: PayloadHolder };
       return { ...record, text: JSON.stringify({ ...schedule, request: this.redaction.mask(this.request, schedule.request) }) };
     });
   }
@@ -41,13 +42,21 @@ export class StreamMask {
     );
   }
 
-  #job(job: JobRecord): JobRecord {
+  #job(record: JobRecord): JobRecord {
+    const job = record.type === 'http' ? this.#withoutCredentials(record) : record;
     return { ...job, payload: this.#text('payload', job.payload), result: job.result && this.#text('result', job.result) };
+  }
+
+  /** A value that is not JSON, such as one that a client has encrypted, stays as it is. */
+  #withoutCredentials(record: JobRecord): JobRecord {
+    const [payload, result] = [parsed(record.payload), parsed(record.result ?? '')];
+    const job = this.redaction.maskCredentials(this.request, { ...record, payload, result });
+    return { ...job, payload: JSON.stringify(job.payload) ?? record.payload, result: JSON.stringify(job.result) ?? record.result };
   }
 
   /** A heartbeat contains the schedules that its process declares. Readers skip a malformed one, so it must not fail the whole list. */
   #heartbeat(record: SharedRecord): SharedRecord {
-    const text = mapJson(record.text, '', (heartbeat: { schedules?: [string, { payload: unknown }][] }) => ({
+    const text = mapJson(record.text, '', (heartbeat: { schedules?: [string, PayloadHolder][] }) => ({
       ...heartbeat,
       schedules: heartbeat.schedules?.map(([name, schedule]) => [name, this.redaction.mask(this.request, schedule)]),
     }));
@@ -89,6 +98,14 @@ export class StreamMask {
 
   #hides(kind: ValueKind): boolean {
     return this.redaction.appliesTo(this.request, kind);
+  }
+}
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
   }
 }
 

@@ -19,7 +19,7 @@ export interface JobSearch extends JobFilter, Pick<ListQuery, 'state' | 'states'
    */
   readonly payload?: string;
   /** @internal Hides what the caller may not see before `payload` is matched. It is a field, so that wrappers of `search` pass it on. */
-  readonly maskPayload?: (payload: unknown) => unknown;
+  readonly maskPayload?: (payload: unknown, type: string) => unknown;
 }
 
 /** One page of a search. */

@@ -4,7 +4,7 @@ import type { JobTest } from './job-filter.js';
 
 const MAX_TEXT_LENGTH = 500;
 /** What the API puts in place of a masked value. Otherwise, a search for "Ted" would find every job that has one. */
-const MASKED = '[redacted]';
+const MASKS: readonly unknown[] = ['[redacted]', '[secret]'];
 
 /** How many bytes of payloads and results a search aims to read at once, and tests before it yields to the event loop. */
 export const STEP_BYTES = 2 ** 20;
@@ -14,7 +14,7 @@ export const FIRST_PAGE_SIZE = 4;
 const MAX_PAGE_SIZE = 128;
 
 /** Returns the test for `JobSearch.payload`. The text is personal data, so errors must not quote it. */
-export function payloadTest(text: string, mask = (payload: unknown) => payload): JobTest {
+export function payloadTest(text: string, mask: (payload: unknown, type: string) => unknown = (payload) => payload): JobTest {
   if (typeof text !== 'string' || text.trim() === '' || text.length > MAX_TEXT_LENGTH) {
     throw new InvalidArgumentError('payload', `must be a non-blank string of at most ${MAX_TEXT_LENGTH} characters`);
   }
@@ -30,13 +30,13 @@ export function payloadTest(text: string, mask = (payload: unknown) => payload):
       return typeof value === 'number' ? whole.trim() !== '' && value === Number(whole) : unquoted(fold(String(value))) === unquoted(whole);
     });
   const matches = (name: string | null, value: unknown): boolean => {
-    if (value === MASKED) return false;
+    if (MASKS.includes(value)) return false;
     const folded = typeof value === 'string' ? fold(value) : undefined;
     if (folded === undefined ? value === number : folded.includes(wanted) || folded === quoted) return true;
     return name !== null && fields.length > 0 && isField(fold(name), value);
   };
   // A shortcut that tested the raw JSON first would reveal masked values through timing.
-  return (job) => someValue(mask(parseStored(job.payload)), matches);
+  return (job) => someValue(mask(parseStored(job.payload), job.type), matches);
 }
 
 /** Sizes a page by the previous one. Sizes are powers of two, so that cursors do not reveal the exact length of masked values. */

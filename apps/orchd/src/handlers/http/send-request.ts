@@ -1,4 +1,4 @@
-import { maskerFor } from '@orchd/api/display';
+import { headerSecrets, maskerFor } from '@orchd/api/display';
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { HttpHost } from '../../config/settings.js';
@@ -132,8 +132,10 @@ function redirectText(status: number, from: OutboundRequest, to: OutboundRequest
 const MAX_BODY_CHARACTERS = 500;
 
 /** Describes a failed response in one line. The request's secrets are masked, because servers often echo them. */
-export function refusalText(status: number, body: string, { url, headers }: Pick<OutboundRequest, 'url' | 'headers'>): string {
-  const text = maskerFor({ url: url.href, headers })(body)
+export function refusalText(status: number, body: string, request: Pick<OutboundRequest, 'url' | 'headers'> & { body?: unknown }): string {
+  const { url, headers } = request;
+  const mask = maskerFor({ url: url.href, headers, body: request.body }, headerSecrets(headers));
+  const text = mask(body)
     // Control characters would reach the terminal of a reader.
     .replace(/[\s\p{Cc}]+/gu, ' ')
     .trim();
