@@ -84,7 +84,7 @@ function parseToken(text: string): string {
   const problem = labelProblem(text);
   if (problem !== null) throw new UsageError(`ORCHD_API_TOKEN ${problem}`);
   const token = bareText(text)
-    .split(/[,\n]/, 1)[0]!
+    .split(/[,\r\n]/, 1)[0]!
     .replace(/^[^:]+:(?:(?:read|enqueue|work|operate)\+?)+:/, '')
     .replaceAll(/[\s\p{Cf}]/gu, '');
   if (/[^!-~]/.test(token)) throw new UsageError('the API token must contain only ASCII characters');

@@ -4,7 +4,7 @@ import { redactPaths, tokens } from './setting-parsers.js';
 
 const [A, B] = ['a1b2c3d4e5f6a7b8', 'bbbbbbbbbbbbbbbb=='];
 
-it.each([',', ' , ', '\n', '\r\n', ',\n\n'])('tokens can be separated by %j', (separator) => {
+it.each([',', ' , ', '\n', '\r\n', '\r', ',\n\n'])('tokens can be separated by %j', (separator) => {
   expect(tokens(`${A}${separator}ada@shop:read+operate:${B}`)).toEqual([A, { name: 'ada@shop', scopes: ['read', 'operate'], token: B }]);
 });
 

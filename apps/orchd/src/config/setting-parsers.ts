@@ -193,7 +193,7 @@ const MAX_SECRET_MIB = 6;
 export const tokens: SettingParser<readonly ApiToken[]> = (text, asWritten = text) => {
   const problem = labelProblem(asWritten);
   if (problem !== null) throw new BadSetting(problem);
-  const parsed = text === '' ? [] : Array.from(entriesOf(text, /[,\n]\s*/g), (item) => parseToken(item.trim()));
+  const parsed = text === '' ? [] : Array.from(entriesOf(text, /[,\r\n]\s*/g), (item) => parseToken(item.trim()));
   return validated(parsed, assertTokens, 'each named token ');
 };
 

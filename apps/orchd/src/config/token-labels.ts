@@ -11,9 +11,9 @@ const MAX_LABEL_LENGTH = 100;
  */
 export function labelProblem(text: string): string | null {
   // The only line of a file is its token, however it is spelled.
-  const hasSeveralLines = text.trim().includes('\n');
+  const hasSeveralLines = /[\r\n]/.test(text.trim());
   let number = 0;
-  for (const [, line = ''] of text.matchAll(/([^\n]*)\n?/g)) {
+  for (const [, line = ''] of text.matchAll(/([^\r\n]*)\r?\n?/g)) {
     number++;
     if (COMMENT.test(line.trim())) return `must list only tokens, but line ${number} is a comment`;
     if (hasSeveralLines && line.split(',', MAX_LABEL_LENGTH).some((entry) => isLabel(entry.trim()))) {
