@@ -51,3 +51,11 @@ describe('a path that no shell has expanded', () => {
     rmSync(parent, { recursive: true });
   });
 });
+
+it.each(['sslMode=require', 'ssl-mode=verify-full', 'sslmod=require', 'tls=true'])(
+  'rejects %s, with which PostgreSQL would not use TLS',
+  (query) => {
+    expect(() => checkPostgresUrl(`postgres://db/jobs?${query}`)).toThrow('Write sslmode');
+    expect(() => checkPostgresUrl(`postgres://db/jobs?${query}&sslmode=require`)).not.toThrow();
+  },
+);
