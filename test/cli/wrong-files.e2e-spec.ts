@@ -14,7 +14,7 @@ beforeAll(() => {
 });
 
 it.each([
-  ['ORCHD_API_TOKEN_FILE', [], 'must list TOKEN'],
+  ['ORCHD_API_TOKEN_FILE', [], 'must list only tokens'],
   ['ORCHD_ENCRYPTION_KEYS_FILE', [], 'entry 1 must be 32 bytes'],
   ['ORCHD_API_TOKEN_FILE', ['jobs', 'list'], 'token'],
 ])('%s is rejected by orchd %j', async (variable, flags, message) => {
