@@ -29,9 +29,7 @@ export function memoryWarning({ figures, evictionPolicy }: Pick<StorageHealth, '
   // A server that evicts is often filled by an application's cache, in which case deleting jobs does not help.
   return [
     `${usage}.`,
-    evictionPolicy.startsWith('volatile-')
-      ? `At that limit, Redis evicts keys that expire (maxmemory-policy ${evictionPolicy}), so timed pauses, quotas and holds after a 429 can be lost.`
-      : `At that limit, Redis may evict jobs (maxmemory-policy ${evictionPolicy}).`,
+    `At that limit, Redis evicts keys that expire (maxmemory-policy ${evictionPolicy}), so timed pauses, quotas and holds after a 429 can be lost.`,
     'Give orchd a Redis of its own with maxmemory-policy noeviction, or raise maxmemory.',
     ...(advice.length > 0 ? ['Removing jobs only helps if they, and not other keys, use the memory.', ...advice] : []),
   ].join(' ');

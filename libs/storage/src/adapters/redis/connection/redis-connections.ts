@@ -18,15 +18,7 @@ import { LoginRenewal } from './login-renewal.js';
 import { ReconnectingClient } from './reconnecting-client.js';
 import { parseRedisUrl } from './redis-url.js';
 import { isMoving, startupError } from './reply-errors.js';
-import {
-  assertNoEviction,
-  durabilityOf,
-  readSettings,
-  UnfitServerError,
-  unknownPolicy,
-  type CommandCaller,
-  type ServerSettings,
-} from './server-facts.js';
+import { assertNoEviction, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
 import { readStatus, WriteProbe, type NamespaceStatus } from './write-probe.js';
 import { MIGRATED_VERSIONS, migratedError, parseMarker } from '../../../moving/storage-site.js';
 
@@ -60,7 +52,6 @@ export class RedisConnections {
   readonly outage: OutageGate;
   readonly #urlWarnings: readonly string[];
   #durability: Durability = 'unknown';
-  #unknownPolicy: string | undefined;
   /** Whether this user may read the server's settings with CONFIG. */
   #mayUseConfig = true;
   #hasFreshSettings = false;
@@ -252,17 +243,9 @@ export class RedisConnections {
     }
   }
 
-  /** An unknown policy only causes a warning, because it may be harmless. */
   #applySettings(settings: ServerSettings): void {
     assertNoEviction(settings);
     this.#durability = durabilityOf(settings);
-    const policy = unknownPolicy(settings);
-    if (policy !== undefined && policy !== this.#unknownPolicy) {
-      this.parts.warn('Redis has an unknown eviction policy, and may evict jobs when it is full: turn eviction off', {
-        maxmemory_policy: policy,
-      });
-    }
-    this.#unknownPolicy = policy;
   }
 
   async #readSettings(server: CommandCaller, mayUseConfig: boolean, fromInfo?: ServerSettings): Promise<ServerSettings> {

@@ -6,61 +6,46 @@ import type { RedisStorageAdapter } from '../redis.adapter.js';
 describeRedis("Redis's eviction policy", () => {
   const redis = useRedis('file', '--maxmemory', '100mb');
   const setPolicy = (name: string): Promise<unknown> => redis.server.do('config', 'set', 'maxmemory-policy', name);
-  const evictionWarnings = (): string[] => redis.space.warnings.filter((line) => line.includes('evict'));
 
   /** Redis accepts only its own policies, so the proxy reports `volatile-random` as `provider-random`. */
-  async function open(): Promise<{ adapter: RedisStorageAdapter; reconnect: () => Promise<void> }> {
+  async function open(): Promise<RedisStorageAdapter> {
     const { adapter, wire } = await redis.space.adapter();
     wire.rewriteReply = (text) => text.replaceAll('volatile-random', 'provider-random');
     await adapter.open();
-    const reconnect = async (): Promise<void> => {
-      wire.cut();
-      wire.heal();
-      await eventually(() => expect(redis.space.warnings).toContain('reconnected to Redis'));
-    };
-    return { adapter, reconnect };
+    return adapter;
   }
 
   async function warningWith(policy: string): Promise<string> {
     await setPolicy(policy);
-    const { adapter } = await open();
+    const adapter = await open();
     const counts = await adapter.counts();
     return memoryWarning(adapter.health(), { ...counts, done: 3 });
   }
 
-  it('causes one warning if it is unknown, and the adapter still works', async () => {
+  it("prevents the start if it is a provider's own", async () => {
     await setPolicy('volatile-random');
-    const { adapter, reconnect } = await open();
-    expect(evictionWarnings()).toEqual([expect.stringContaining('may evict jobs')]);
-    await reconnect();
-    await add(adapter);
-    expect(evictionWarnings()).toHaveLength(1);
+    await expect(open()).rejects.toThrow(/provider-random.*turn eviction off/);
+    expect(await redis.space.keys()).toEqual([]);
   });
 
-  it.each(['noeviction', 'volatile-lru'])('causes no warning if it is %s, until it changes to an unknown one', async (policy) => {
+  it.each(['noeviction', 'volatile-lru'])("is accepted if it is %s, until it changes to a provider's own", async (policy) => {
     await setPolicy(policy);
-    const { adapter } = await open();
-    expect(evictionWarnings()).toEqual([]);
+    const adapter = await open();
+    await add(adapter);
     await setPolicy('volatile-random');
-    await eventually(async () => {
-      await adapter.checkHealth();
-      expect(evictionWarnings()).toHaveLength(1);
-    });
+    await eventually(() => expect(add(adapter)).rejects.toThrow('provider-random'));
   });
 
-  it.each([
-    ['volatile-lru', /evicts keys that expire \(maxmemory-policy volatile-lru\).*timed pauses/],
-    ['volatile-random', /may evict jobs \(maxmemory-policy provider-random\)/],
-  ])('makes the memory warning describe eviction if it is %s', async (policy, consequence) => {
-    const warning = await warningWith(policy);
-    expect(warning).toMatch(consequence);
+  it('makes the memory warning describe eviction if it is volatile-lru', async () => {
+    const warning = await warningWith('volatile-lru');
+    expect(warning).toMatch(/evicts keys that expire \(maxmemory-policy volatile-lru\).*timed pauses/);
     expect(warning).not.toContain('rejects new jobs');
     expect(warning).toMatch(/noeviction.*raise.*maxmemory.*--state done/);
   });
 
   it('is not among the figures, which applications export as numbers', async () => {
     await setPolicy('volatile-lru');
-    const { adapter } = await open();
+    const adapter = await open();
     await adapter.counts();
     expect(adapter.health().figures).toEqual({ memoryUsedRatio: expect.any(Number) });
   });

@@ -89,18 +89,17 @@ async function readConfig(server: CommandCaller): Promise<ServerSettings | null>
   }
 }
 
-/** Throws {@link UnfitServerError} if the server may evict any key. The `volatile-*` policies keep all jobs, because jobs do not expire. */
+/**
+ * Throws {@link UnfitServerError} if the server may evict jobs. The `volatile-*` policies keep all jobs, because jobs do not expire. A policy
+ * that cannot be read is accepted, because some hosted servers report none.
+ */
 export function assertNoEviction(settings: ServerSettings): void {
   const policy = settings.get('maxmemory-policy');
-  if (policy?.startsWith('allkeys')) {
-    throw new UnfitServerError(`Redis evicts jobs when it is full (maxmemory-policy ${policy})`, 'set maxmemory-policy to noeviction');
-  }
-}
-
-/** Returns the server's eviction policy if it is not one of Redis's own, such as Upstash's `optimistic-volatile`. */
-export function unknownPolicy(settings: ServerSettings): string | undefined {
-  const policy = settings.get('maxmemory-policy');
-  return policy && !/^(noeviction$|volatile-|allkeys)/.test(policy) ? policy : undefined;
+  if (!policy || policy === 'noeviction' || policy.startsWith('volatile-')) return;
+  throw new UnfitServerError(
+    `Redis evicts jobs when it is full (maxmemory-policy ${policy})`,
+    "set maxmemory-policy to noeviction, or turn eviction off in your provider's settings",
+  );
 }
 
 /**
