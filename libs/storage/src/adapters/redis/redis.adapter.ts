@@ -162,7 +162,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const shared = { limiter, limit: MAX_WEIGHT };
     this.#enqueues = new CommandBatcher({
       ...shared,
-      send: (calls) => enqueueAll(runner, calls),
+      send: (calls) => enqueueAll(runner, calls, connections.fence.stamp),
       weigh: weighCall,
       busy: ENQUEUES_BUSY,
       isEager: true,
@@ -389,7 +389,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
-    await this.#outage.inOrder(() => this.#runner.run(pauseGroup, [queue, key, String(forMs ?? '')]));
+    await this.#outage.inOrder(() => this.#runner.run(pauseGroup, [queue, key, String(forMs ?? ''), this.#connections.fence.stamp()]));
   }
 
   protected override async doRefund({ id, epoch }: Lease, claimedWithRate: boolean): Promise<void> {
@@ -500,7 +500,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   /** A number is the duration of a timed pause. */
   async #pause(queue: string, action: 'pause' | 'resume' | number): Promise<void> {
-    const reply = await this.#outage.inOrder(() => this.#runner.run(pause, [queue, String(action)]));
+    const reply = await this.#outage.inOrder(() => this.#runner.run(pause, [queue, String(action), this.#connections.fence.stamp()]));
     this.#queues.invalidate();
     if (reply === 1) return;
     throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);

@@ -12,6 +12,7 @@ import { running } from '../repair/repair.lua.js';
 import { CLEAN_UP_FORMAT_VERSION, COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
 import type { KeyNames } from '../schema/key-names.js';
 import { Broadcaster } from './broadcaster.js';
+import { ConnectionFence } from './connection-fence.js';
 import type { Connection } from './connection.js';
 import { Connector, isRejectedLogin } from './connector.js';
 import { LoginRenewal } from './login-renewal.js';
@@ -50,6 +51,7 @@ export class RedisConnections {
   readonly broadcaster: Broadcaster;
   readonly probe: WriteProbe;
   readonly outage: OutageGate;
+  readonly fence: ConnectionFence;
   readonly #urlWarnings: readonly string[];
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
@@ -66,6 +68,7 @@ export class RedisConnections {
     const { options, names, processId, clock, random, warn } = parts;
     const { ioredis } = options;
     const target = parseRedisUrl(options.url ?? DEFAULT_URL);
+    this.fence = new ConnectionFence(processId);
     this.#urlWarnings = target.warnings;
     const connector = (role: string, timeoutMs: number): Connector =>
       new Connector({
@@ -203,6 +206,7 @@ export class RedisConnections {
     const [settings, status] = await Promise.all([this.#readSettings(connection, true, fromInfo), readStatus(connection, handshake)]);
     this.#applySettings(settings);
     this.#check(status);
+    await this.fence.advance(connection);
     if (this.#runId !== null) await this.#releaseLostClaims(connection);
     else if (this.#durability === 'memory')
       this.parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });

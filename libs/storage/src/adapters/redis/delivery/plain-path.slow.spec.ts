@@ -135,7 +135,7 @@ describeRedis('the plain path', () => {
       const jobs = Array.from({ length: pick(1, 3, 20) }, newJob);
       const calls = [jobs.map((job) => checkNewJob(job))];
       await (comparing = comparing.then(() =>
-        compare(redis.space.key(''), [enqueuePlain.source, encodePlain(calls)!], [enqueue.source, encodeCalls(calls)]),
+        compare(redis.space.key(''), [enqueuePlain.source, encodePlain(calls)!], [enqueue.source, encodeCalls(calls, () => '')]),
       ));
       await adapter.enqueue(jobs.map((job) => ({ ...job, ...pick({}, {}, {}, {}, {}, { removeOnDone: true }, { delayMs: 1 }) })));
 

@@ -10,7 +10,7 @@ export type EnqueueCall = readonly CheckedJob[];
 
 /**
  * A script's reply to one call: the state in which all its jobs were created, an outcome for each job, the 1-based position of the job that
- * conflicts, or `lease_lost` if the parent is not leased with the given epoch.
+ * conflicts, or `lease_lost` if the parent is not leased with the given epoch. Nobody receives the reply `abandoned`.
  */
 export type EnqueueReply = JobState | readonly (JobState | Duplicate)[] | number | 'lease_lost';
 type Duplicate = readonly [id: string, state: JobState, queue: string, type: string];
@@ -20,9 +20,9 @@ export function weighCall(jobs: EnqueueCall): number {
 }
 
 /** Stores the jobs of several calls with one script call, and resolves with a reply for each. */
-export async function enqueueAll(runner: ScriptRunner, calls: readonly EnqueueCall[]): Promise<EnqueueReply[]> {
+export async function enqueueAll(runner: ScriptRunner, calls: readonly EnqueueCall[], stamp: () => string): Promise<EnqueueReply[]> {
   const plainArgs = encodePlain(calls);
-  if (plainArgs === null) return (await runner.run(enqueue, encodeCalls(calls))) as EnqueueReply[];
+  if (plainArgs === null) return (await runner.run(enqueue, encodeCalls(calls, stamp))) as EnqueueReply[];
   const reply = (await runner.run(enqueuePlain, plainArgs)) as EnqueueReply;
   return calls.map(() => reply);
 }
@@ -59,8 +59,9 @@ function isPlain(job: CheckedJob): boolean {
  *
  * A header holds what many jobs have in common: the options, 1 if the id was generated, the timing (`now`, `delay` or `run_at`) and the
  * names of the hash fields. A job is the number of its header, its id, its delay or run time if it has one, and the values of those fields.
+ * A debounce also has the field `stamp`, which identifies the connection.
  */
-export function encodeCalls(calls: readonly EnqueueCall[]): string[] {
+export function encodeCalls(calls: readonly EnqueueCall[], stamp: () => string): string[] {
   const headerNumbers = new Map<string, string>();
   const body: string[] = [];
   let idsAscend = true;
@@ -71,14 +72,14 @@ export function encodeCalls(calls: readonly EnqueueCall[]): string[] {
       // Ids are ASCII, so JavaScript compares them in the same way as Redis.
       idsAscend &&= job.id > lastId;
       lastId = job.id;
-      encodeJob(job, headerNumbers, body);
+      encodeJob(job, headerNumbers, body, stamp);
     }
   }
   const headers = [...headerNumbers.keys()].flatMap((header) => header.split('|'));
   return [idsAscend ? '1' : '0', String(headerNumbers.size)].concat(headers, body);
 }
 
-function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: string[]): void {
+function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: string[], stamp: () => string): void {
   const headerAt = args.push('', job.id) - 2;
   const timing = job.runAt !== null ? 'run_at' : job.delayMs > 0 ? 'delay' : 'now';
   if (timing !== 'now') args.push(String(job.runAt ?? job.delayMs));
@@ -87,6 +88,10 @@ function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: st
     header += ` ${name}`;
     args.push(value);
   });
+  if (job.unique?.replace) {
+    header += ' stamp';
+    args.push(stamp());
+  }
   let number = headerNumbers.get(header);
   if (number === undefined) {
     number = String(headerNumbers.size + 1);

@@ -1,9 +1,11 @@
+import { isAbandoned } from '../lua/fence.lua.js';
+
 /**
  * Reads the requests of the enqueue script and matches them with existing jobs, without writing anything. A request holds its fields under
  * their names in the hash: `p` is the payload, `k` the dedupe key and `print` the fingerprint.
  */
 export const REQUESTS = `
-local NOT_STORED = { parent_epoch = true, for_children = true, max_delay_ms = true }
+local NOT_STORED = { parent_epoch = true, for_children = true, max_delay_ms = true, stamp = true }
 
 local headers = {}
 local function read_headers()
@@ -69,6 +71,7 @@ local NONE = {}
 local function match_requests(requests)
   local leased = nil
   for _, request in ipairs(requests) do
+    if request.stamp and ${isAbandoned('request.stamp')} then return 'abandoned' end
     if request.parent_epoch then
       leased = leased or read_job(request.parent)
       if not leased or leased.is ~= 'active' or leased.epoch ~= request.parent_epoch then return 'lease_lost' end

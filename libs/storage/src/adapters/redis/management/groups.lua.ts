@@ -1,4 +1,5 @@
 import { COMPOSED_KEYS } from '../lua/composition.lua.js';
+import { isAbandoned } from '../lua/fence.lua.js';
 import { PARKED_SCORE } from '../lua/groups.lua.js';
 import { READ_HOLD } from '../lua/holds.lua.js';
 import { FIELDS, READ_JOB } from '../lua/job.lua.js';
@@ -12,7 +13,7 @@ const MAX_EXAMINED = 1000;
 /**
  * Pauses or resumes a group (R36).
  *
- * - Arguments: the queue, the key, and the duration of the pause (empty to resume).
+ * - Arguments: the queue, the key, the duration of the pause (empty to resume), and the stamp of the connection.
  * - Reads and writes: the keys of the group, and whatever `reconcile` writes.
  */
 export const pauseGroup = script(
@@ -20,6 +21,7 @@ export const pauseGroup = script(
   'drain',
   STATE_MACHINE,
   `
+if ${isAbandoned('ARGV[4]')} then return end
 local group, for_ms = groups().mark_changed(groups().group_named(ARGV[1] .. ' ' .. ARGV[2])), tonumber(ARGV[3])
 if for_ms then groups().move_time(group, for_ms, 'paused', 0) else groups().clear_time(group) end
 reconcile()

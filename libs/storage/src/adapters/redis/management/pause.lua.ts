@@ -1,6 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { script } from '../lua/script.js';
 import { RAISE_FORMAT } from '../lua/composition.lua.js';
+import { isAbandoned } from '../lua/fence.lua.js';
 import { CLOCK, NAMES } from '../lua/prelude.lua.js';
 
 /** Returns when the pause of a queue in `paused` expires, or nil if it lasts until the queue is resumed (R31). */
@@ -11,8 +12,8 @@ local function pause_expiry(queue) return tonumber(redis.call('HGET', NS .. 'pau
 /**
  * Pauses or resumes a queue. It also deletes expired pauses, which have no effect until then.
  *
- * - Arguments: the queue, and `pause`, `resume` or the duration of a timed pause.
- * - Reads: `paused`, `paused-until`.
+ * - Arguments: the queue, the action (`pause`, `resume` or the duration of a timed pause), and the stamp of the connection.
+ * - Reads: `abandoned`, `paused`, `paused-until`.
  * - Writes: `paused`, which is replaced if it is not a set, `paused-until` and `ctl`.
  * - Reply: 1, or 0 if too many queues are paused.
  */
@@ -21,6 +22,7 @@ export const pause = script(
   'drain',
   [NAMES, CLOCK, RAISE_FORMAT, PAUSE_EXPIRY],
   `
+if ${isAbandoned('ARGV[3]')} then return end
 local queue, action, EXPIRIES = ARGV[1], ARGV[2], NS .. 'paused-until'
 local key_type = redis.call('TYPE', PAUSED).ok
 if key_type ~= 'set' and key_type ~= 'none' then redis.call('DEL', PAUSED) end
