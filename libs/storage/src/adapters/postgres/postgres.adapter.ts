@@ -175,7 +175,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#signals = new SignalCalls(this.#reads.run, locks, reconcile);
     this.#groups = new GroupCalls(this.#connections, reconcile, wake);
     this.#changes = new JobChanges(run, locks, reconcile);
-    this.#operator = new OperatorCalls(this.#reads.run, reconcile);
+    this.#operator = new OperatorCalls(this.#reads.run, this.#connections, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
     this.#pruner = new PostgresPruner(run, this.#clock, bookmarks);
     this.#schedules = new ScheduleCalls(run);

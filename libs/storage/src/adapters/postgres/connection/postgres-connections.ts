@@ -77,7 +77,10 @@ export class PostgresConnections {
       const needsBegin = !connection.ownsSession || needsTick(connection, lane);
       const isPlannedScan = lane === 'scan' && statement.name === undefined;
       const mayPipeline = this.options.pipeline !== false || statement.isSelfContained;
-      if (isPlannedScan || (needsBegin && !mayPipeline)) return this.#transact(connection, lane, (run) => run(statement, values));
+      // Behind a pooler, `#transactPipelined` already waits for the reply.
+      const delaysCommit = connection.ownsSession && statement.mustNotCommitLate;
+      if (isPlannedScan || delaysCommit || (needsBegin && !mayPipeline))
+        return this.#transact(connection, lane, (run) => run(statement, values));
       if (needsBegin) return this.#transactPipelined(connection, statement, values);
       connection.mayHaveCommitted = lane !== 'read';
       return this.#send(connection, statement, values);
@@ -106,7 +109,7 @@ export class PostgresConnections {
     try {
       this.#recordTick(connection, lane, await runScript(client, this.#begin(connection, lane)));
       const result = await work((statement, values = []) => this.#send(connection, statement, values));
-      await commit(connection, lane);
+      await commit(connection, lane, this.options.schema);
       return result;
     } catch (error) {
       await rollBack(connection, error);
@@ -130,7 +133,7 @@ export class PostgresConnections {
       const results = await runTogether(client, before, text, values, after);
       const reading = this.#recordTick(connection, lane, results);
       if (reading) onReading(reading);
-      if (!commitsAtOnce) await commit(connection, lane);
+      if (!commitsAtOnce) await commit(connection, lane, this.options.schema);
       return results.at(-1 - after.length) as R[];
     } catch (error) {
       this.#deadline.forget();
@@ -283,9 +286,10 @@ function isWriting(lane: Lane): boolean {
   return lane === 'worker' || lane === 'write';
 }
 
-function commit(connection: Connection, lane: Lane): Promise<unknown> {
+/** `orchd migrate` recognizes an own session by the schema in its last statement. */
+function commit(connection: Connection, lane: Lane, schema: string): Promise<unknown> {
   connection.mayHaveCommitted = lane !== 'read';
-  return connection.client.query('COMMIT');
+  return connection.client.query(connection.ownsSession ? `COMMIT -- ${schema}.` : 'COMMIT');
 }
 
 /** Unless the server has rejected a statement, the pool closes the connection, which also rolls back. */

@@ -19,6 +19,8 @@ export interface Statement {
   readonly text: string;
   /** The statement is harmless if it runs after its caller has given up, so it is sent with its commit even behind a pooler. */
   readonly mayCommitLate?: true;
+  /** The statement would undo newer calls if it ran after its caller has given up, so its commit always waits for its reply. */
+  readonly mustNotCommitLate?: true;
   /** Behind a pooler, the statement is sent with a deadline and its commit. Its callers must be able to handle `outcome_unknown`. */
   readonly hasDeadline?: true;
   /** Even with `pipeline=false`, the statement is sent with its commit, so its locks are not held during a round trip. It has no values. */

@@ -8,7 +8,7 @@ import type { Reconcile } from '../delivery/reconciler.js';
 import { insertedJobs, leasedChild, mergedRequests, usesComposition, type ComposedRow, type InsertedJob } from '../schema/composed-rows.js';
 import { NEW_JOB_COLUMNS, newJobArrays } from '../schema/row-codec.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
-import { ENQUEUE_COMPOSED, NO_LONGER_DELAYED } from './enqueue-composed.sql.js';
+import { ENQUEUE_COMPOSED, ENQUEUE_DEBOUNCED, NO_LONGER_DELAYED } from './enqueue-composed.sql.js';
 import { ENQUEUE, ENQUEUE_ONE, FIND_KNOWN } from './enqueue.sql.js';
 import { matchesFingerprint } from '../../../contract/fingerprint.js';
 
@@ -211,7 +211,8 @@ function rowsOn(run: Run, reconcile: Reconcile, lockTimeout: string): JobRows {
   const insertComposed = async (jobs: readonly CheckedJob[], areNew: boolean): Promise<InsertedJob[]> => {
     // Earlier requests from the application's transactions go first, so that the latest payload wins.
     if (jobs.some(({ unique }) => unique !== undefined)) await reconcile();
-    const rows = await run<ComposedRow>(ENQUEUE_COMPOSED, [encodeJson(mergedRequests(jobs)), areNew, lockTimeout]);
+    const statement = jobs.some(({ unique }) => unique?.replace) ? ENQUEUE_DEBOUNCED : ENQUEUE_COMPOSED;
+    const rows = await run<ComposedRow>(statement, [encodeJson(mergedRequests(jobs)), areNew, lockTimeout]);
     const waiting = rows.filter(({ waits_for }) => waits_for !== null).map(({ id }) => id);
     if (waiting.length === 0) return insertedJobs(jobs, rows);
     await reconcile();

@@ -1,5 +1,5 @@
 import { SEND_TIMEOUT } from '../connection/session.sql.js';
-import { AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, prepare, type Statement } from '../connection/statement.sql.js';
 import { HOLDS_KEY, NEVER, NEVER_WITH_TIMESTAMP, replacedRunAt } from '../schema/composition-schema.sql.js';
 import { COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS } from '../schema/row-codec.js';
 import type { InsertParts } from './enqueue.sql.js';
@@ -114,6 +114,9 @@ ${hintWaits('inserted')},
 ${notifyWaiting("inserted WHERE waits_for IS DISTINCT FROM 'group'")}
 SELECT *, ${SEND_TIMEOUT}
 FROM (${result(`(SELECT ${RETURNED} FROM inserted AS job UNION ALL SELECT ${RETURNED} FROM unchanged AS job)`)}) AS jobs`);
+
+/** The same statement for jobs that replace the holder of their key. */
+export const ENQUEUE_DEBOUNCED: Statement = { ...ENQUEUE_COMPOSED, mustNotCommitLate: true };
 
 /** Like `insertWithin`. The notification makes a waiting worker claim, and therefore reconcile, right after the commit. */
 export function insertComposedWithin(): InsertParts {

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, LIMITS, type ChildCounts, type JobRecord } from '../../../contract/index.js';
-import type { Run } from '../connection/postgres-connections.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, prepare } from '../connection/statement.sql.js';
+import type { PostgresConnections, Run } from '../connection/postgres-connections.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, prepare, type Statement } from '../connection/statement.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { HOLDS_KEY } from '../schema/composition-schema.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
@@ -45,9 +45,13 @@ WITH resumed AS (DELETE FROM orchd.paused WHERE queue = $1 RETURNING queue),
 ${notifyWaiting('resumed')}
 SELECT ${NOTIFIED}, ${AWAIT_STANDBY}`);
 
+const LOCK_PAUSE = prepare('orchd_lock_pause', 'write').as(`
+SELECT pg_advisory_xact_lock(hashtextextended('orchd.paused ' || $1, 0))::text`);
+
 export class OperatorCalls {
   constructor(
     private readonly run: Run,
+    private readonly connections: Pick<PostgresConnections, 'transaction'>,
     private readonly reconcile: Reconcile,
   ) {}
 
@@ -67,12 +71,20 @@ export class OperatorCalls {
   }
 
   async pause(queue: string, forMs: number | null): Promise<void> {
-    const [row] = await this.run<{ paused: boolean }>(PAUSE, [queue, forMs]);
+    const [row] = await this.#changePause<{ paused: boolean }>(PAUSE, queue, forMs);
     if (!row!.paused)
       throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues is reached`);
   }
 
   async resume(queue: string): Promise<void> {
-    await this.run(RESUME, [queue]);
+    await this.#changePause(RESUME, queue);
+  }
+
+  /** A statement that arrives after its caller has given up is never committed. If only the commit is late, newer calls wait for its lock. */
+  #changePause<R>(statement: Statement, queue: string, ...values: unknown[]): Promise<R[]> {
+    return this.connections.transaction('write', async (run) => {
+      await run(LOCK_PAUSE, [queue]);
+      return run<R>(statement, [queue, ...values]);
+    });
   }
 }
