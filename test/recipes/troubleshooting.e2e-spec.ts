@@ -364,7 +364,7 @@ describe('a damaged log', () => {
 describeWith([REDIS], 'a cache fills a Redis that evicts keys', () => {
   const redis = new RedisFixture();
 
-  it('is reported as a risk to pauses, and not as rejected jobs', async () => {
+  it('is reported as eviction, and not as rejected jobs', async () => {
     await redis.server.do('CONFIG', 'SET', 'maxmemory', '10mb', 'maxmemory-policy', 'volatile-lru');
     for (let page = 0; page < 120; page++) await redis.server.do('SET', `page:${page}`, 'x'.repeat(100_000), 'EX', 3600);
     const service = await orchd.launchBare({ flags: ['--port', '0', '--storage', 'redis', '--redis-url', redis.server.url] }).ready();

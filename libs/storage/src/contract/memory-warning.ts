@@ -29,8 +29,8 @@ export function memoryWarning({ figures, evictionPolicy }: Pick<StorageHealth, '
   // A server that evicts is often filled by an application's cache, in which case deleting jobs does not help.
   return [
     `${usage}.`,
-    `At that limit, Redis evicts keys that expire (maxmemory-policy ${evictionPolicy}), so timed pauses, quotas and holds after a 429 can be lost.`,
-    'Give orchd a Redis of its own with maxmemory-policy noeviction, or raise maxmemory.',
+    `At that limit, Redis evicts keys that expire (maxmemory-policy ${evictionPolicy}), and accepts jobs only while such keys are left.`,
+    'For more room, raise maxmemory, or give orchd a Redis of its own.',
     ...(advice.length > 0 ? ['Removing jobs only helps if they, and not other keys, use the memory.', ...advice] : []),
   ].join(' ');
 }

@@ -38,9 +38,9 @@ describeRedis("Redis's eviction policy", () => {
 
   it('makes the memory warning describe eviction if it is volatile-lru', async () => {
     const warning = await warningWith('volatile-lru');
-    expect(warning).toMatch(/evicts keys that expire \(maxmemory-policy volatile-lru\).*timed pauses/);
+    expect(warning).toMatch(/evicts keys that expire \(maxmemory-policy volatile-lru\)/);
     expect(warning).not.toContain('rejects new jobs');
-    expect(warning).toMatch(/noeviction.*raise.*maxmemory.*--state done/);
+    expect(warning).toMatch(/raise.*maxmemory.*--state done/);
   });
 
   it('is not among the figures, which applications export as numbers', async () => {

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
+import { expireAt } from '../lua/expiries.lua.js';
 import { COUNTED_SETS } from '../lua/counters.lua.js';
 import { REPLY_BUDGET, REPLY_BYTES } from '../lua/job.lua.js';
 import { TRANSITION_RULES } from '../lua/parts.js';
@@ -99,7 +100,9 @@ local function log_starts(key, count)
   call_in_slices('ZADD', key, members)
   redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now - ${LIMITS.ratePerMs}))
   redis.call('ZREMRANGEBYRANK', key, 0, ${-1 - LIMITS.rateJobs})
-  redis.call('PEXPIRE', key, ${LIMITS.ratePerMs})
+  -- Version 1.1.0 sets a TTL.
+  redis.call('PERSIST', key)
+  ${expireAt('key', `now + ${LIMITS.ratePerMs}`)}
 end
 
 local function count_active(queue)

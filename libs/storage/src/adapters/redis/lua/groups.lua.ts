@@ -146,11 +146,11 @@ local function hold_and_park(job, fields, for_ms)
   park_at_front(job, fields)
 end
 
--- Stores a group's time again, which restores the format version and the indexes that depend on it.
+-- Stores a group's time again, which restores the format version and the indexes that depend on it. An expired time is deleted.
 local function restore_hold(name)
   local group = mark_changed(group_named(name))
   may_have_holds, group.hold = true, nil
-  if hold_of(group).reason then move_time(group, -math.huge, nil, 0) end
+  if hold_of(group).reason then move_time(group, -math.huge, nil, 0) else clear_time(group) end
 end
 
 local function mark_due_groups()

@@ -1,16 +1,15 @@
-import { LIMITS } from '../../../contract/index.js';
 import { HOLDS_FORMAT_VERSION } from '../schema/format.js';
+import { expireAt, SWEEP_EXPIRED } from './expiries.lua.js';
 
 /** The interval of a rate is a fraction, so a time that is this close to now is a rounding error. */
 const ROUNDING_MS = 0.001;
-/** A pause until the group is resumed has no expiry, because a full Redis with a `volatile-*` policy evicts keys that have one. */
-const INDEFINITE_MS = LIMITS.durationMs / 2;
 
 /** Reads the stored time of a group (R36). A script keeps it relative to now, which is more precise than a timestamp. */
 export const READ_HOLD = `
 local function parse_hold(text)
   local time, keep_ms, reason = string.match(text or '', '^(%S+) (%d+) (%S+)$')
-  return { ahead_ms = time and time - now or -math.huge, keep_ms = tonumber(keep_ms or 0), reason = reason }
+  if not time or math.ceil(time) + keep_ms < now then return { ahead_ms = -math.huge, keep_ms = 0 } end
+  return { ahead_ms = time - now, keep_ms = tonumber(keep_ms), reason = reason }
 end
 
 -- Returns false if the group admits jobs now.
@@ -21,7 +20,7 @@ local function held_until(hold) return hold.ahead_ms > ${ROUNDING_MS} and now + 
  * The part of the `groups` module that changes the times of groups. A group has a timer in `held` while only its time keeps the head of its
  * wait queue from taking a slot. Claims sleep until the earliest timer, so a held group costs nothing before then.
  */
-export const HOLDS = `${READ_HOLD}
+export const HOLDS = `${READ_HOLD}${SWEEP_EXPIRED}
 local may_have_holds = (tonumber(redis.call('HGET', FORMAT, 'version')) or 0) >= ${HOLDS_FORMAT_VERSION}
 -- Both are keyed by the name of the group. A timer of false is removed.
 local unsaved_holds, timer_changes = {}, {}
@@ -64,18 +63,19 @@ local function refund_rate(group, rate)
   hold.ahead_ms, unsaved_holds[group.name] = hold.ahead_ms - interval_ms, hold
 end
 
--- A paused group is listed even if it has no jobs. The index expires with its last pause.
+-- A paused group is listed even if it has no jobs.
 local function index_pause(name, paused_until)
   local key = composed_key('paused', string.match(name, '^%S*'))
   redis.call('ZADD', key, int(paused_until), name)
   redis.call('ZREMRANGEBYSCORE', key, '-inf', NOW)
-  local last = redis.call('ZRANGE', key, -1, -1, 'WITHSCORES')[2]
-  if last then redis.call('PEXPIREAT', key, int(last)) end
+  -- Version 1.1.0 sets a TTL.
+  redis.call('PERSIST', key)
 end
 
 local function clear_time(group)
   group.hold, unsaved_holds[group.name] = nil, nil
   redis.call('DEL', composed_key('hold', group.name))
+  redis.call('ZREM', NS .. 'expiries', 'c:hold:' .. group.name)
   index_pause(group.name, now)
 end
 
@@ -95,12 +95,16 @@ end
 
 local function flush_holds()
   if not may_have_holds then return end
+  local written = 0
   for name, hold in pairs(unsaved_holds) do
     local key, time = composed_key('hold', name), now + hold.ahead_ms
-    local text, expires_at = string.format('%.4f %d %s', time, hold.keep_ms, hold.reason), int(math.ceil(time) + hold.keep_ms)
-    if hold.ahead_ms < ${INDEFINITE_MS} then redis.call('SET', key, text, 'PXAT', expires_at) else redis.call('SET', key, text) end
+    redis.call('SET', key, string.format('%.4f %d %s', time, hold.keep_ms, hold.reason))
+    ${expireAt('key', 'math.ceil(time) + hold.keep_ms')}
     if hold.reason == 'paused' then index_pause(name, time) end
+    written = written + 1
   end
+  -- Pruning alone could fall behind if groups come and go quickly.
+  if written > 0 then sweep_expired(2 * written) end
   flush_timers()
   unsaved_holds, timer_changes = {}, {}
 end

@@ -1,6 +1,8 @@
 import { script } from '../lua/script.js';
 import { COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS } from '../lua/composition.lua.js';
 import { COUNTED_SETS } from '../lua/counters.lua.js';
+import { SWEEP_EXPIRED } from '../lua/expiries.lua.js';
+import { READ_HOLD } from '../lua/holds.lua.js';
 import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
 import { FIELDS, READ_JOB } from '../lua/job.lua.js';
 import { CLOCK, NAMES, SLICES } from '../lua/prelude.lua.js';
@@ -8,6 +10,8 @@ import { DELETE_JOB } from '../lua/removal.lua.js';
 
 /** How many finished jobs one call adds to the sets of their rules. */
 const SORT_STEP = 500;
+/** How many expired pauses and quotas one call deletes. */
+const SWEEP_STEP = 500;
 
 const RULE_SET = `
 local function rule_set(state, queue) return NS .. 'kept:' .. state .. ':' .. queue end
@@ -92,7 +96,7 @@ end
 `;
 
 /**
- * Deletes the oldest finished jobs that the retention policy does not keep (R16).
+ * Deletes the oldest finished jobs that the retention policy does not keep (R16), and the expired keys in `expiries`.
  *
  * - Arguments: the maximum number of jobs to delete, and for each rule its queue, keepFinishedMs, keepFinished, keepDeadMs and keepDead.
  * - Reads: the sets of finished jobs, and the job hashes.
@@ -102,8 +106,25 @@ end
 export const prune = script(
   'prune',
   'drain',
-  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS, DELETE_JOB, COUNTED_SETS, RULE_SETS],
+  [
+    NAMES,
+    SLICES,
+    CLOCK,
+    FIELDS,
+    READ_JOB,
+    IDS,
+    CHANGE_IDS,
+    COMPOSED_KEYS,
+    SAVED_KEYS,
+    UNIQUE_KEYS,
+    DELETE_JOB,
+    COUNTED_SETS,
+    RULE_SETS,
+    READ_HOLD,
+    SWEEP_EXPIRED,
+  ],
   `
+sweep_expired(${SWEEP_STEP})
 local limit, rules = tonumber(ARGV[1]), {}
 for at = 2, #ARGV, 5 do
   rules[#rules + 1] = {

@@ -79,6 +79,7 @@ export class RedisExport implements JobSource {
       if (reason === undefined) continue;
       const [space, until] = [group.indexOf(' '), Math.ceil(Number(time))];
       const hold = { reason: reason as GroupHoldReason, until, expiresAt: until + Number(keepMs) };
+      if (hold.expiresAt < this.nowMs) continue;
       yield { queue: group.slice(0, space), key: group.slice(space + 1), ...hold };
     }
   }
