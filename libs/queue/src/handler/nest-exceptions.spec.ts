@@ -115,7 +115,7 @@ describe('The log output', () => {
 
   it('has only the code of what a handler, a step or a listener has thrown', async () => {
     const lines: string[] = [];
-    const add = (line: string): void => void lines.push(line);
+    const add = (line: string): unknown => lines.push(line);
     const fail = (): never => {
       throw new ConflictException({ code: 'exists', customer });
     };
