@@ -132,7 +132,7 @@ it('is excluded from the Swagger document by default', () => {
 
 it('rejects unknown options, reports those that have no effect, and does not take `isAccessChecked: false` for access control', () => {
   expect(ignoredOptions({ guards: [], imports: [], path: 'orchd' })).toEqual([]);
-  expect(ignoredOptions({ token: 't', imports: [] } as OrchdApiOptions)).toEqual([expect.stringContaining('`imports`')]);
+  expect(ignoredOptions({ token: 't', imports: [] })).toEqual([expect.stringContaining('`imports`')]);
   expect(() => OrchdApiModule.forRoot({ guards: [], redacted: ['card'] } as never)).toThrow('redacted: is not an option of OrchdApiModule');
   expect(() => OrchdApiModule.forRoot({ isAccessChecked: false } as never)).toThrow('token: must be set');
 });

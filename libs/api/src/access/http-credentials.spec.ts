@@ -1,4 +1,4 @@
-import { StorageAdapter, type JobRecord } from '@orchd/storage';
+import { StorageAdapter } from '@orchd/storage';
 import { as, ROUTES, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { StreamMask } from '../stream/stream-mask.js';
@@ -66,6 +66,6 @@ it('masks jobs and schedules on the storage stream', async () => {
   const job = { ...(await storage.get('x')), earlierErrors: [{ message: echo }] };
   for (const reply of [mask.reply('get', [], job), mask.reply('schedules', [], await storage.schedules())])
     expect(JSON.stringify(reply)).toMatch(/^(?!.*planted).*4711/);
-  const other = (await storage.get('other')) as JobRecord;
+  const other = await storage.get('other');
   expect(mask.reply('get', [], other)).toEqual(other);
 });
