@@ -3,7 +3,7 @@ const RESPONSE_LINES = /\nResponse: ([{[][^\n]*)/g;
 /** A `code` that is a sentence or an address may be about a person. */
 const CODE = /^[\w.:/-]{1,64}$/;
 
-/** Reduces each response in a text to its `code`. A response can contain personal data, and encryption covers neither logs nor traces. */
+/** Reduces each response in a message to its `code`. A response can contain personal data, and encryption covers neither logs nor traces. */
 export function withoutResponses(text: string): string {
   return text.replace(RESPONSE_LINES, (_line, json: string) => {
     const code = codeOf(json);
