@@ -3,7 +3,7 @@ import { createQueue, type CreateQueueOptions, type Job, type Queue, type Storag
 import pg from 'pg';
 import { silentLog } from '../../libs/queue/src/logging/log.js';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { describeWith, eventually } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';

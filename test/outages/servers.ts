@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { StorageSettings } from 'orchd';
 import { PgBouncer } from '../../libs/storage/src/adapters/postgres/connection/pgbouncer.fixture.js';
 import { PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { eventually, freePort, type ServiceFixture } from '../harness/index.js';
 

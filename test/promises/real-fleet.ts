@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { createQueue, type StorageSettings } from 'orchd';
-import type { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import type { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import { blackout, LEASE_MS, OUTAGE_MS, recordStalls, rush, SILENT } from './jobs.js';
 import { fileRecorder, type Line } from './ledger.js';

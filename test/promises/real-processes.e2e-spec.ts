@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import { commitSeed, describeWith, freePort, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { KINDS } from './jobs.js';

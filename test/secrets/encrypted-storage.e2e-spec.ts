@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createQueue, type StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import { READABLE_RECORDS } from '../../libs/storage/src/encryption/shared-methods.js';
 import { CALLS } from '../../libs/storage/src/stream/protocol.js';
 import { describeWith, ServiceFixture } from '../harness/index.js';

@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
 import { setTimeout } from 'node:timers/promises';
-import type { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
+import type { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import type { SeededRandom } from '../harness/index.js';
 import type { Application } from './application.js';
 

@@ -2,7 +2,7 @@ import type { JobRecord, NewJob, StorageAdapter } from '../../contract/index.js'
 import type { RedisStorageOptions } from './redis-options.js';
 import { RedisStorageAdapter } from './redis.adapter.js';
 import { RedisServer } from './redis-server.fixture.js';
-import { TcpProxy } from './connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../outage/tcp-proxy.fixture.js';
 
 /** The deadline is below Jest's timeout, which would hide the check's error. */
 const DEADLINE_MS = process.env.CI === 'true' ? 150_000 : 50_000;

@@ -1,5 +1,5 @@
 import { CALL_PAIRS, SUBJECT } from '../../../outage/abandoned-calls.fixture.js';
-import { TcpProxy } from '../../redis/connection/tcp-proxy.fixture.js';
+import { TcpProxy } from '../../../outage/tcp-proxy.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { migrateSchema } from '../schema/migrations.js';

@@ -1,7 +1,7 @@
 import { CALL_PAIRS, revision, SUBJECT } from '../../../outage/abandoned-calls.fixture.js';
 import { add, all, eventually, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
-import type { TcpProxy } from './tcp-proxy.fixture.js';
+import type { TcpProxy } from '../../../outage/tcp-proxy.fixture.js';
 
 const OPTIONS = { commandTimeoutMs: 1000 };
 

@@ -16,7 +16,7 @@ import { Connector, type ConnectorOptions } from './connector.js';
 import { describeErrorSecrets } from './error-secrets.fixture.js';
 import { createClient, NODE_TIMEOUT_MS } from './ioredis-client.js';
 import { parseRedisUrl } from './redis-url.js';
-import { TcpProxy } from './tcp-proxy.fixture.js';
+import { TcpProxy } from '../../../outage/tcp-proxy.fixture.js';
 
 const KEY = '{orchd}:fmt';
 const TIMEOUT_MS = 1000;

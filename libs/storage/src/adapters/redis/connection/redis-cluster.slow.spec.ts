@@ -3,7 +3,7 @@ import { add, all, drain, eventually, newJob, take } from '../adapter.fixture.js
 import type { RedisStorageOptions } from '../redis-options.js';
 import { describeRedis, RedisServer } from '../redis-server.fixture.js';
 import { RedisStorageAdapter } from '../redis.adapter.js';
-import { TcpProxy } from './tcp-proxy.fixture.js';
+import { TcpProxy } from '../../../outage/tcp-proxy.fixture.js';
 
 const MASTERS = 3;
 

@@ -3,7 +3,7 @@ import { itWaitsForItsServer } from '../../../outage/outage-cases.fixture.js';
 import { add, all, drain, eventually, FAILED, LEASE_MS, newJob, take, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
 import type { RedisStorageAdapter } from '../redis.adapter.js';
-import type { TcpProxy } from './tcp-proxy.fixture.js';
+import type { TcpProxy } from '../../../outage/tcp-proxy.fixture.js';
 
 const TIMEOUT_MS = 400;
 
