@@ -9,6 +9,7 @@ const KINDS = {
   // This also covers amounts, times and phone numbers.
   number: /^[-+($€£]*\d[-+\d\s.,:/()%€]*$/,
 };
+const KIND_PATTERNS = Object.entries(KINDS);
 /** Database clients and Markdown draw such a line below the header. */
 const RULE = /^(?=.*---)[-+:| ]+$/;
 /** Pivot tables name their columns after years or months, and pandas names a single column 0. */
@@ -16,7 +17,9 @@ const NUMERIC_NAME = /^(0|(19|20)\d\d(-\d\d)?)$/;
 const FILE_EXTENSION = /\.[a-z]{2,4}$/;
 const COMMENT = /^(#.|\/\/|\/\*|-- )/;
 const COMMON_NAME = /^(id|((first|last|full|user)[ _]?)?name|e-?mail)$/i;
-const MISSING_VALUE = /^(|\W{1,3}|\\N|n\/?a|nan|null|none|unknown|tbd)$/i;
+/** A year or five words are unusual in the name of a column, except in the question of a survey. */
+const TITLE = /^(?!.*\?$)(.* (19|20)\d\d\b|(\S+ ){4})/;
+const MISSING_VALUE = /^([-–—?.]{0,3}|\\N|n\/?a|nan|null|none|unknown|tbd)$/i;
 
 export const ONE_COLUMN_ADVICE = 'If each line is one value, pass --delimiter none';
 
@@ -25,7 +28,7 @@ export function looksLikeData(value: string): boolean {
 }
 
 export function kindOf(value: string): string | undefined {
-  return Object.entries(KINDS).find(([, pattern]) => pattern.test(value))?.[0];
+  return KIND_PATTERNS.find(([, pattern]) => pattern.test(value))?.[0];
 }
 
 export function isRule({ cells }: CsvRecord): boolean {
@@ -136,14 +139,22 @@ function checkForSecondHeader(header: CsvRecord, below: readonly CsvRecord[]): v
   const names = trimmedValues(header).filter(Boolean);
   const isAboveData = words.some((word, i) => {
     const values = rows.map((row) => row[i] ?? '').filter((value) => !MISSING_VALUE.test(value));
-    return !MISSING_VALUE.test(word) && !/\d/.test(word) && values.length > rows.length / 2 && values.every(looksLikeData);
+    return (
+      !MISSING_VALUE.test(word) && (words[0] === '' || !/\d/.test(word)) && values.length > rows.length / 2 && values.every(looksLikeData)
+    );
   });
   const hasCommonName = (values: readonly string[]): boolean => values.some((value) => COMMON_NAME.test(value));
   const hasOnlyNames = hasCommonName(words) && ![names, ...rows].some(hasCommonName);
-  // A title with a comma has a space after it, which the rows lack.
-  const isSentence = header.cells.some(({ spaced }) => spaced) && !below.some(({ cells }) => cells.some(({ spaced }) => spaced));
-  const isLabel = names[0]!.endsWith(':') && !names.at(-1)!.endsWith(':');
-  const isSetApart = second.followsEmptyRow && !below[1]!.followsEmptyRow && (names.length === 1 || isSentence);
-  if (!isAboveData && !hasOnlyNames && !isLabel && !isSetApart) return;
+  const isSetApart = second.followsEmptyRow && !below[1]!.followsEmptyRow && names.length === 1;
+  if (!isAboveData && !hasOnlyNames && !isSetApart && (hasCommonName(names) || !readsLikeTitle(header, below))) return;
   throw new LineError(second.line, `looks like a second header. If it is a note, remove it. ${headerAdvice(header, second)}`);
+}
+
+function readsLikeTitle(header: CsvRecord, below: readonly CsvRecord[]): boolean {
+  const names = trimmedValues(header).filter(Boolean);
+  if (names.length === 1) return TITLE.test(names[0]!);
+  // A comma in a sentence has a space after it, which the delimiters of the rows lack.
+  const isSpaced = ({ cells }: CsvRecord): boolean => cells.some(({ spaced }) => spaced);
+  const isSentence = isSpaced(header) && !below.some(isSpaced) && (below[0]!.followsEmptyRow || names.some((name) => name.includes(' ')));
+  return isSentence || (names[0]!.endsWith(':') && !names.at(-1)!.endsWith(':'));
 }

@@ -4,6 +4,7 @@ import { LineError, MAX_ROW_LENGTH } from './text-lines.js';
 
 /** A value such as `"Big" screen`, in which the quotes are part of the text. */
 const STARTS_WITH_QUOTATION = /^"[^"]*[^"\\]"\s*[^"\s][^"]*$/;
+const SIMPLE_VALUE = /^("?)[^"]*\1$/;
 /** Exports write `="007"` to stop Excel from reading a string as a number. */
 const EXCEL_STRING = /^="([^"]*)"$/;
 
@@ -61,6 +62,12 @@ export class CsvParser {
     const { delimiter, quotesAreText } = this.dialect;
     const pieces = text.split(delimiter);
     if (quotesAreText || !text.includes('"')) return pieces.map(unquotedCell);
+    // Setting up the library costs more than parsing a record, so it is left out if no value can span several pieces.
+    if (pieces.every((piece) => SIMPLE_VALUE.test(piece))) {
+      return pieces.map((piece) =>
+        piece.startsWith('"') ? { text: piece.slice(1, -1), quoted: true, spaced: false } : unquotedCell(piece),
+      );
+    }
     // The library drops leading spaces and accepts broken quotes, so each value is compared with the pieces that it was written as.
     let end = 0;
     return parseValues(text, delimiter)?.map((value) => {

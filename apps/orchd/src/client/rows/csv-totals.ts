@@ -7,7 +7,7 @@ export const MIN_TABLE_ROWS = 2;
 /** Totals without a known label are only suspected among this many rows at the end of a file. */
 const LAST_ROWS = 20;
 const LABEL =
-  /(^|\s)(sub-?)?totals?\s?:?$|^(totals? (for|of) .*|totals?\s?[:(].*|total g[eé]n[eé]ral|sum|summe|gesamt(summe)?|totaal|total[et]|итого|合[計计]):?$/i;
+  /(^|\s)(sub-?)?totals?\s?:?$|^(totals? (for|of|amount|due|paid)\b.*|totals?\s?[:(].*|total g[eé]n[eé]ral|sum|summe|gesamt(summe)?|totaal|total[et]|итого|合[計计]):?$/i;
 const AMOUNT = /^[-(]?(\p{Sc}|[A-Z]{3} )? ?-?(?!0\d)\d[\d\s.,']*(\p{Sc}|%|[A-Z]{3})?\)?$/u;
 const CODE = /^(?=.*\d)\S*$/;
 

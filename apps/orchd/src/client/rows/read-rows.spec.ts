@@ -113,6 +113,9 @@ it.each([
   ['a,b,c\r\n"x\r\ny","12"', 0, 'line 2: seems to be cut off'],
   ['| a | b |\n| x | 100 |\n| y | 12', 1, 'line 3: seems to be cut off'],
   [Buffer.from('a,b\n\xc3\xa9,1\n\xe9,2\n', 'latin1'), 1, 'line 3: has a character that cannot be decoded'],
+  ['a,b\n,$\nx,1\n', 0, 'line 2: looks like a second header'],
+  ['a,b\n,m2\nx,1\n', 0, 'line 2: looks like a second header'],
+  ['報告,五月\n品名,金額\n箱,7\n', 0, 'line 2: looks like a second header'],
   ['Orders\na;b\n1;2\n', 0, 'line 1: looks like a title'],
   ['a,a\n1,2\n', 0, 'line 1: the header has two columns'],
   ['a,b;c\n', 0, 'line 1: the delimiter could be'],
@@ -221,6 +224,8 @@ it.each<[string, string, Options, object]>([
   ['Orders\nnumber\n1\n', '--header-line 2', { headerLine: 2 }, { number: '1' }],
   ['Guests,May\nname,city\nAnn,Oslo\n', '--header-line 2', { headerLine: 2 }, { name: 'Ann', city: 'Oslo' }],
   ['Guests, May\n\na,b\nx,y\n', '--header-line 3', { headerLine: 3 }, { a: 'x', b: 'y' }],
+  ['Guests, all regions\na,b\nx,y\n', '--header-line 2', { headerLine: 2 }, { a: 'x', b: 'y' }],
+  ['Exported on 2025-05-01\na\nx\n', '--header-line 2', { headerLine: 2 }, { a: 'x' }],
   ['Report:,Guests\na,b\nx,y\n', '--header-line 2', { headerLine: 2 }, { a: 'x', b: 'y' }],
   ['# Made by Ann, Oslo\na,b\nx,y\n', '--header-line 2', { headerLine: 2 }, { a: 'x', b: 'y' }],
   ['#Guests\n#Source\na\nx\n', '--header-line 3', { headerLine: 3 }, { a: 'x' }],
@@ -261,6 +266,7 @@ describe('a footer', () => {
 
   it.each<[string, string, Options?]>([
     ['an English label', `${TABLE}Fees Total,all,15\n${ROW}`],
+    ['a longer label', `${TABLE}Total amount,all,15\n`],
     ['a German label', `${TABLE}Summe,alle,15\n`],
     ['a new gap', `${TABLE}Zusammen,,"1.500,00 €"\n`],
     ['no label', `${TABLE},,15\n`],
@@ -355,6 +361,13 @@ describe('a file with a title', () => {
     expect(await read(input)).toEqual({ rows: [], error: expect.stringContaining('line 1: looks like a title') });
   });
 });
+
+it.each(['name,age\nAnn,n/a\nBo,27\n', 'How did you hear about us?\nradio\nfriend\n', 'first name, city\nAnn,Oslo\nBo,Rome\n'])(
+  'does not take the header of %j for a title',
+  async (input) => {
+    expect([await valuesOf(input, {}), warnings]).toEqual([[expect.anything(), expect.anything()], []]);
+  },
+);
 
 it('rejects options that do not fit the file', async () => {
   expect(await valuesOf('a\nx\n', { headerLine: 3 })).toBe('--header-line 3 is after the last row of the file');
