@@ -49,7 +49,7 @@ services:
 
   redis:
     image: redis:7-bookworm
-    # With `always`, acknowledged jobs survive a power cut. orchd rejects a server that evicts keys, because that would lose jobs.
+    # With `always`, acknowledged jobs survive a power cut. orchd rejects a server whose eviction policy can delete jobs.
     command:
       - redis-server
       - --bind 0.0.0.0

@@ -72,7 +72,7 @@ const MEMORY_AGE_MS = { counting: 1000, pruning: 60_000 };
  * `docs/storages/redis.md` describes the guarantees, and KEYS.md the stored format.
  *
  * If Redis is unreachable, `open()` waits for it until `close()` is called. It rejects with `storage_unavailable` if the server is too old
- * or evicts keys.
+ * or its eviction policy can delete jobs.
  */
 export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
