@@ -37,11 +37,13 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
   const stored = async () => (await direct.list({ type: MARK })).jobs;
 
   /** Holds the reply that confirms the next marked call, and breaks the connection after `meanwhile`. */
-  async function loseReply<T>(call: () => Promise<T>, meanwhile?: () => Promise<unknown>): Promise<T> {
+  async function loseReply<T>(call: () => Promise<T>, meanwhile?: () => Promise<unknown>, isInTransaction = false): Promise<T> {
     const marked = new Set<number>();
     proxy.hold(({ kind, text, connection }) => {
       if (kind === 'request' && text.includes(MARK)) marked.add(connection);
-      return kind === 'reply' && marked.has(connection) && !text.includes('NOSCRIPT') && !proxy.isHolding;
+      // In a transaction that orchd has opened on PostgreSQL, only the reply to the commit confirms the call.
+      const confirms = kind === 'reply' && !text.includes('NOSCRIPT') && (isInTransaction || !text.endsWith('Z\0\0\0\x05T'));
+      return confirms && marked.has(connection) && !proxy.isHolding;
     });
     const breaking = eventually('the reply', () => proxy.isHolding).then(meanwhile);
     return (await Promise.all([call(), breaking.then(() => proxy.discard())]))[0];
@@ -165,7 +167,7 @@ function itResends(storage: 'redis' | 'postgres', start: () => Promise<RedisServ
         const transaction = new pg.Client(at(proxy).postgresUrl).on('error', () => undefined);
         await transaction.connect();
         await transaction.query('BEGIN');
-        await expect(loseReply(() => web.enqueue(JOB, { transaction }))).rejects.toThrow('Connection terminated');
+        await expect(loseReply(() => web.enqueue(JOB, { transaction }), undefined, true)).rejects.toThrow('Connection terminated');
         expect(await stored()).toEqual([]);
       });
     }

@@ -49,7 +49,8 @@ const PREPARED = [
   .filter(
     (statement): statement is Required<Statement> =>
       statement.name !== undefined && statement.text !== undefined && (statement.lane !== 'scan' || PRUNING.includes(statement)),
-  );
+  )
+  .filter(({ name, text }, i, all) => all.findIndex((other) => other.name === name && other.text === text) === i);
 
 /** The columns by which each index must be searched. */
 const LOOKUPS: Readonly<Record<string, RegExp>> = {
