@@ -51,12 +51,11 @@ describePostgres('docs/getting-started/from-pg-boss.md', () => {
     await queue.untilEmpty();
   }
 
-  it('keeps the run time of a resumed job, which retry does not', async () => {
+  it.each(['boss.resume', 'boss.retry'])('keeps the run time of a cancelled job after %s', async (call) => {
     const runAt = Date.now() + 30 * DAY_MS;
     const { id } = await queue.enqueue(sendMail.request(data, { runAt }));
-    const copy = await row<{ id: string }>('boss.resume', { job: await queue.cancel(id) });
-    expect(await queue.get(copy.id)).toMatchObject({ state: 'delayed', runAt, payload: data });
-    expect(await row('boss.retry', { id })).toMatchObject({ state: 'ready' });
+    await queue.cancel(id);
+    expect(await row(call, { id })).toMatchObject({ id, state: 'delayed', runAt, payload: data });
   });
 
   it('removes a job that cannot delete itself, and cannot cancel a finished one', async () => {
