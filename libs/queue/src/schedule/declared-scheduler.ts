@@ -16,6 +16,7 @@ import { NotifiedService, type PeriodicSettings } from '../time/periodic-service
 import { CancelledRuns } from './cancelled-runs.js';
 import { FleetDeclarations } from './fleet-declarations.js';
 import { isAsPlanned, PausedSchedules } from './paused-schedules.js';
+import { SkipLog } from './skip-log.js';
 import { ON_TIME_MS, SCHEDULE_CHANNEL } from './stored-schedule.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
@@ -60,6 +61,8 @@ interface Plan {
   previousAt: number | 'none' | 'unknown';
   /** With `overlap: 'skip'`, the job that the next one is waiting for. */
   unfinishedId: string | null;
+  /** The time of the run that an unfinished job has held back last, until that run has a job or has passed. */
+  heldAt: number | null;
   /** Whether middleware sends its jobs to another queue. */
   isRouted: boolean;
   /** Whether the current pause has been logged. */
@@ -76,6 +79,7 @@ export class DeclaredScheduler extends NotifiedService {
   readonly #types = new Set<string>();
   readonly #warnings = new Warnings(this.log);
   readonly #cancelled: CancelledRuns;
+  readonly #skips = new SkipLog(this.log, this.clock);
   readonly #pauses: PausedSchedules;
   /** The schedules that were paused or resumed since their last tick started. */
   readonly #announced = new Set<string>();
@@ -115,6 +119,7 @@ export class DeclaredScheduler extends NotifiedService {
         handler: options,
         queue,
         unfinishedId: null,
+        heldAt: null,
         stage: 'pending',
         plannedAt: 'none',
         seenId: null,
@@ -179,6 +184,7 @@ export class DeclaredScheduler extends NotifiedService {
     const now = this.clock.wallMs();
     const { recurrence } = plan;
     const next = recurrence.after(now);
+    if (plan.heldAt !== null && plan.heldAt < next) await this.#reportIfSkipped(plan, plan.heldAt);
     if (next === Infinity) {
       // A version of the schedule with a later `endAt` may have enqueued another job.
       if (plan.plannedAt === 'none') for (const { id } of await this.#replaceable(recurrence, now)) await this.#withdraw(plan, id);
@@ -191,13 +197,17 @@ export class DeclaredScheduler extends NotifiedService {
     // A manual run may have started since the job was enqueued.
     if (recurrence.skipsOverlap && plan.plannedAt === next && stage === 'confirmed' && (await this.#hasManualRun(plan))) {
       if (isAsPlanned(await this.storage.get(id))) await this.#withdraw(plan, id, 'a manual run is unfinished');
+      plan.heldAt = next;
       return 'pending';
     }
     // An earlier process may have planned the run. These calls come first, because both traces can disappear once the run is due.
     if (plan.plannedAt === 'none' && (await Promise.all([this.storage.get(id), this.#cancelled.find(id)])).some((trace) => trace !== null))
       plan.seenId = id;
-    if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan))))
+    if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan)))) {
+      plan.heldAt = next;
       return 'pending';
+    }
+    plan.heldAt = null;
     const existing = plan.plannedAt === 'none' ? await this.#replaceable(recurrence, now) : [];
     const sameRun = existing.find((job) => job.id === id);
     // A job that another version of the schedule has enqueued for this run is replaced. Others are removed once the new job exists.
@@ -210,6 +220,12 @@ export class DeclaredScheduler extends NotifiedService {
     if (plan.plannedAt !== next && typeof plan.plannedAt === 'number') plan.previousAt = plan.plannedAt;
     plan.plannedAt = next;
     return stage;
+  }
+
+  /** Another process may have enqueued the run at the last moment. */
+  async #reportIfSkipped(plan: Plan, at: number): Promise<void> {
+    if ((await this.storage.get(plan.recurrence.idAt(at))) === null) this.#skips.report(plan.name, at, true);
+    plan.heldAt = null;
   }
 
   /** Repeats the replacement of the start, because a worker of another version may have enqueued its job again before it stopped. */

@@ -19,12 +19,14 @@ const at = (hour: number) => Date.UTC(2030, 0, 1, hour);
 const OPTIONS = { priority: 9, maxAttempts: 2, timeoutMs: 500, group: { key: 'acme', limit: 1 } };
 
 const warn = jest.spyOn(console, 'warn');
+const logged = jest.fn<(message: string) => void>();
 let clock: ManualClock;
 let storage: MemoryStorageAdapter;
 const stops: (() => Promise<void>)[] = [];
 
 beforeEach(async () => {
   warn.mockReset().mockImplementation(() => undefined);
+  logged.mockClear();
   clock = new ManualClock();
   storage = new MemoryStorageAdapter({ clock });
   await storage.open();
@@ -44,7 +46,7 @@ const hours = async () => (await jobs()).map(({ id }) => (Date.parse(id.slice(-2
 async function start(options: HandlerOptions = {}) {
   const registry = new HandlerRegistry();
   registry.register('report', () => null, options);
-  const pool = new WorkerPool(storage, registry, { clock, keepFinishedMs: 0 });
+  const pool = new WorkerPool(storage, registry, { clock, keepFinishedMs: 0, log: { ...silentLog, warn: logged } });
   const { schedules } = new QueueService(storage, registry, {}, pool);
   stops.push(() => pool.finish());
   pool.start();
@@ -131,9 +133,17 @@ describe.each(['stored', 'declared'])('A %s schedule', (kind) => {
     await pass(HOUR / 2, 3);
     expect(await hours()).toEqual([1]);
     expect(await schedules.list()).toMatchObject([{ warnings: [], recentRuns: [{ at: at(3), state: 'skipped' }, { at: at(1) }] }]);
+    expect(logged).toHaveBeenCalledWith(expect.stringContaining('skipped its run of 2030-01-01T02:00:00.000Z, because an earlier run'));
     await storage.resume('default');
     await pass(HOUR / 4, 2);
     expect((await hours()).slice(0, 2)).toEqual([1, 4]);
+  });
+
+  it('logs its skipped runs at most once an hour', async () => {
+    await startWith({ overlap: 'skip', everyMs: HOUR / 6 });
+    await storage.pause('default');
+    await pass(HOUR / 12, 20);
+    expect(logged.mock.calls.flat().filter((line) => line.includes('skipped'))).toHaveLength(2);
   });
 
   it('skips a run while a manual one is unfinished, and continues afterwards', async () => {

@@ -7,6 +7,7 @@ import { nextTurn } from '../real-timers.js';
 import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import type { ScheduledQueue } from './declared-scheduler.js';
+import { SkipLog } from './skip-log.js';
 import {
   decodeSchedule,
   dueRuns,
@@ -59,7 +60,7 @@ export class StoredScheduler extends NotifiedService {
     handlerOf: SchedulerHost['handlerOf'] = () => undefined,
   ) {
     super(settings, storage, SCHEDULE_CHANNEL);
-    this.#host = { storage, queue, handlerOf };
+    this.#host = { storage, queue, handlerOf, skips: new SkipLog(this.log, this.clock) };
     this.#random = settings.random;
   }
 
@@ -170,6 +171,7 @@ interface SchedulerHost {
   readonly queue: Pick<ScheduledQueue, 'enqueue'>;
   /** Returns the options of the type's handler for a job in that queue, if this process has the handler. */
   readonly handlerOf: (type: string, queue?: string) => HandlerOptions | undefined;
+  readonly skips: SkipLog;
 }
 
 /**
@@ -187,11 +189,12 @@ async function runSchedule(
   const { request } = stored;
   let schedule = stored;
   let runs = dueRuns(stored, now, watchedSince);
+  let isBlocked = false;
   if (request.overlap === 'skip') runs = runs.slice(-1);
   if (request.overlap === 'skip' || request.maxRuns !== undefined) {
     schedule = withRuns(stored, await unrecordedRuns(host.storage, name, stored, runs));
-    if (request.overlap === 'skip' && (await isPreviousUnfinished(host.storage, name, schedule))) runs = [];
-    runs = runs.slice(0, runsLeft(schedule));
+    isBlocked = request.overlap === 'skip' && (await isPreviousUnfinished(host.storage, name, schedule));
+    runs = runs.slice(0, isBlocked ? 0 : runsLeft(schedule));
   }
   for (const at of runs) {
     if (host.isOutdated()) return record.dueAt;
@@ -207,7 +210,8 @@ async function runSchedule(
   const skipped = lastSkippedRun(stored, runs, now);
   const skippedAt = skipped === undefined || skipped === schedule.lastAt ? stored.skippedAt : skipped;
   // This has no effect if another process was faster or the schedule was edited. The next tick then reads it again.
-  await storeSchedule(host.storage, name, text, { ...schedule, nextAt, skippedAt });
+  const isStored = await storeSchedule(host.storage, name, text, { ...schedule, nextAt, skippedAt });
+  if (isStored && skippedAt != null && skippedAt !== stored.skippedAt) host.skips.report(name, skippedAt, isBlocked);
   return nextAt;
 }
 
