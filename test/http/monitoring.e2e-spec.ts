@@ -26,6 +26,8 @@ const { panels } = JSON.parse(read('deploy/grafana.json')) as { panels: readonly
 const charts = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
 const stats = panels.filter(({ type }) => type === 'stat');
 
+const withInterval = (expr: string) => expr.replaceAll('$__rate_interval_ms', '120000').replaceAll('$__rate_interval', '2m');
+
 /** Returns the problems that the tool reports, or an empty string if there are none. */
 function promtool(...args: string[]): string {
   const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: ROOT, encoding: 'utf8' });
@@ -109,7 +111,7 @@ describeWith([command('promtool')], 'the bundled Prometheus configuration', () =
 
   it('uses only valid PromQL in its charts', () => {
     const folder = mkdtempSync(join(tmpdir(), 'orchd-charts-'));
-    const rules = charts.map((expr, i) => ({ record: `chart_${i}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
+    const rules = charts.map((expr, i) => ({ record: `chart_${i}`, expr: withInterval(expr) }));
     const file = join(folder, 'rules.yaml');
     writeFileSync(file, JSON.stringify({ groups: [{ name: 'charts', rules }] }));
     expect(promtool('check', 'rules', file)).toBe('');
@@ -128,14 +130,17 @@ describeWith([command('promtool')], 'the Grafana dashboard', () => {
     for (const { fieldConfig } of stats) expect(fieldConfig.defaults.mappings).toMatchObject([neutral]);
   });
 
-  it('shows the failures of steps that have their own attempts', () => {
+  it.each([
+    ['of steps that have their own attempts', 'orchd_step_failures_total', '0+60x10', '0x10', 1],
+    ['that are the first of their type', 'orchd_job_duration_seconds_count', '_x10 30', '0x10', 0.25],
+    ['that precede the first scrape of a new process', 'orchd_step_failures_total', '_x10 30', '_x10 590', 0.25],
+    ['of an old process only if they are new', 'orchd_job_duration_seconds_count', '_x10 30', '_x10 0', null],
+  ])('shows the failures %s', (_, metric, failures, startTimes, value) => {
     const queries = panels.find(({ title }) => title.startsWith('Failures'))!.targets.map(({ expr }) => expr);
-    const expr = queries
-      .join(' or ')
-      .replace(/\$(storage|instance)/g, '.*')
-      .replaceAll('$__rate_interval', '2m');
-    const samples = [{ labels: '{type="order"}', value: 1 }];
-    expectQueries({ 'orchd_step_failures_total{type="order"}': '0+60x10' }, [{ expr, eval_time: '10m', exp_samples: samples }]);
+    const expr = withInterval(queries.join(' or ').replace(/\$(storage|instance)/g, '.*'));
+    const samples = value === null ? [] : [{ labels: '{type="order"}', value }];
+    const series = { [`${metric}{type="order"}`]: failures, process_start_time_seconds: startTimes };
+    expectQueries(series, [{ expr, eval_time: '10m', exp_samples: samples }]);
   });
 
   it('shows zero when a problem is solved', () => {
