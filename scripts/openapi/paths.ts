@@ -14,7 +14,11 @@ const PATH_PARAMETERS: Readonly<Record<string, object>> = {
   action: { description: 'What to do to each job.', schema: { type: 'string', enum: ['retry', 'run', 'cancel', 'delete'] } },
   queue: { description: 'The queue name.', schema: { type: 'string', pattern: QUEUE_PATTERN.source } },
   signal: { description: 'The name of the signal.', schema: { type: 'string', pattern: SIGNAL_NAME_PATTERN.source } },
-  name: { description: 'The schedule name. A stored schedule has 1-64 characters from `A-Z a-z 0-9 _ -`.', schema: { type: 'string' } },
+  name: {
+    description:
+      'The schedule name. A stored schedule has 1-94 characters from `A-Z a-z 0-9 _ . : -`, and starts with a letter or a digit.',
+    schema: { type: 'string' },
+  },
 };
 
 const KEY_PARAMETER = {

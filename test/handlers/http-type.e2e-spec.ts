@@ -59,62 +59,24 @@ describe('a job of type http', () => {
     expect(job).toMatchObject({ error: { message: 'the response was 403: unknown [secret]' } });
   });
 
-  it('does not send a POST again after a 301 or 302 from https to http', async () => {
+  it('moves from http to https on the same host, but never back', async () => {
     const certificates = new Certificates();
     try {
       const [, cert, , key] = certificates.issue('IP:127.0.0.1');
-      const plain = await target((_, response) => response.end());
-      const secure = await target(
-        (_, response, { url }) => response.writeHead(Number(url!.slice(1)), { location: `http://${plain.host}${url}` }).end(),
-        {
-          cert: certificates.read(cert!),
-          key: certificates.read(key!),
-        },
-      );
+      const tls = { cert: certificates.read(cert!), key: certificates.read(key!) };
+      const redirecting = (scheme: string, to: string, options?: ServerOptions) =>
+        target((_, response, { url }) => response.writeHead(Number(url!.slice(1)), { location: `${scheme}://${to}${url}` }).end(), options);
+      const [plain, secure] = [await target((_, response) => response.end()), await target((_, response) => response.end(), tls)];
+      const [up, down] = [await redirecting('https', secure.host), await redirecting('http', plain.host, tls)];
       const service = await orchd.start({
-        flags: ['--http-allow', `${secure.host},${plain.host}`],
+        flags: ['--http-allow', [plain, secure, up, down].map(({ host }) => host).join()],
         env: { NODE_EXTRA_CA_CERTS: certificates.ca },
       });
-      for (const status of [301, 302, 307]) await run(service, { url: `${secure.url}${status}`, body: [status] });
-      expect(plain.seen.map(({ method, body }) => method + body)).toEqual(['GET', 'GET', 'POST[307]']);
-    } finally {
-      certificates.remove();
-    }
-  });
-
-  it('sends a POST to the path with a slash only if the redirect to http comes from a web server', async () => {
-    const certificates = new Certificates();
-    try {
-      const [, cert, , key] = certificates.issue('IP:127.0.0.1');
-      const plain = await target((_, response) => response.end());
-      const secure = await target(
-        (_, response, { method, url }) => {
-          const redirect = (status: number, path: string) => response.writeHead(status, { location: `http://${plain.host}${path}` }).end();
-          const [, optionsStatus, allow = ''] = url!.split('-');
-          if (url!.endsWith('/')) response.end();
-          else if (method === 'OPTIONS' && optionsStatus) response.writeHead(Number(optionsStatus), { allow }).end();
-          else if (method === 'POST' || url === '/moved' || optionsStatus) redirect(url === '/found' ? 302 : 301, `${url}/`);
-          else if (url === '/login') redirect(301, '/sign-in');
-          else if (url === '/reset') response.destroy();
-          else if (url !== '/silent') response.end();
-        },
-        { cert: certificates.read(cert!), key: certificates.read(key!) },
-      );
-      const service = await orchd.start({
-        flags: ['--http-allow', `${secure.host},${plain.host}`],
-        env: { NODE_EXTRA_CA_CERTS: certificates.ca },
-      });
-      const requestsFor = async (path: string) => {
-        await run(service, { url: secure.url + path, headers: { Authorization: 'me' }, body: 'event' });
-        return [secure, plain].map(({ seen }) => seen.splice(0).map((request) => Object.values(request).filter(Boolean).join(' ')));
-      };
-      for (const path of ['moved', 'directory-405'])
-        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me', 'OPTIONS me', 'POST me event'], []]);
-      for (const path of ['route-200-POST', 'route-405-POST', 'cors-204', 'fallback-404'])
-        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me', 'OPTIONS me'], ['GET']]);
-      expect(await requestsFor('found')).toEqual([['POST me event'], ['GET']]);
-      for (const path of ['handled', 'login', 'reset', 'silent'])
-        expect(await requestsFor(path)).toEqual([['POST me event', 'HEAD me'], ['GET']]);
+      for (const status of [301, 302, 307]) {
+        await run(service, { url: `${up.url}${status}`, body: [status] });
+        await run(service, { url: `${down.url}${status}`, body: [status] }, 'dead');
+      }
+      expect([secure.seen.map(({ method, body }) => method + body), plain.seen]).toEqual([['POST[301]', 'POST[302]', 'POST[307]'], []]);
     } finally {
       certificates.remove();
     }
@@ -180,7 +142,7 @@ describe('a job of type http', () => {
   it('follows a redirect to another allowed host without the credentials, and fails at once if the host is not allowed', async () => {
     const end = await target((_, response) => response.end('there'));
     const start = await target((_, response) => response.writeHead(302, { location: end.url }).end());
-    const request = { method: 'POST', url: start.url, headers: { authorization: 'me' }, body: 'text' };
+    const request = { method: 'POST', url: start.url, headers: { authorization: 'me' }, body: 'text', follow_redirects: true };
 
     const both = await orchd.start({ flags: ['--http-allow', `${start.host},${end.host}`] });
     expect(await run(both, request)).toMatchObject({ result: { body: 'there' } });
@@ -244,6 +206,7 @@ describe('a job of type http', () => {
       ['payload.headers', { url: 'http://a/', headers: { host: 'b' } }],
       ['payload.headers', { url: 'http://a/', headers: { 'x y': 'b' } }],
       ['payload.timeout_ms', { url: 'http://a/', timeout_ms: -1 }],
+      ['payload.follow_redirects', { url: 'http://a/', follow_redirects: 'false' }],
       ['payload.uri', { url: 'http://a/', uri: 'x' }],
     ] as const) {
       const answer = await service.post('/jobs', { type: 'http', payload });

@@ -8,7 +8,7 @@ import { StorageModule, type StorageSettings } from '@orchd/storage';
 import { STORAGE_SETTINGS } from '@orchd/storage/internal';
 import type { Settings } from './config/settings.js';
 import { HandlersModule } from './handlers/handlers.module.js';
-import { BUILT_IN_PAYLOADS } from './handlers/payload-rules.js';
+import { payloadRules } from './handlers/payload-rules.js';
 
 /** Wires the service together: one storage, with the queue, workers, health checks and API on top of it. */
 @Module({})
@@ -44,7 +44,7 @@ export class AppModule {
           tokens: settings.apiTokens,
           redact: settings.redact,
           remoteWorkers: remoteWorkers(settings),
-          payloads: BUILT_IN_PAYLOADS,
+          payloads: payloadRules(settings),
           takesJobs: settings.role !== 'worker',
         }),
       ],

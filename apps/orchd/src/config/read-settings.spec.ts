@@ -64,6 +64,7 @@ describe('settings', () => {
       handlers: null,
       remoteTypes: [],
       httpAllow: [],
+      notifyUrl: null,
       maxAttempts: null,
       maxRequeues: 10,
       retryBaseMs: null,
@@ -292,6 +293,7 @@ describe('an ambiguous setting', () => {
     ['--queues mail@10/60', /^--queues .*Write 60s or 60ms/],
     ['--data-dir ~/no-such-directory', /^--data-dir .*not expanded/],
     ['--handlers $HOME/handlers', /^--handlers .*not expanded/],
+    ['--notify-url chat.example/s3cret', /^--notify-url (?!.*s3cret).*absolute http or https URL/],
   ])('is rejected with its cause: %s', (line, expected) => {
     expect(problems(line.split(' '))).toEqual([expect.stringMatching(expected)]);
   });

@@ -169,6 +169,12 @@ export const httpHosts: SettingParser<readonly HttpHost[]> = (text) => {
   });
 };
 
+export const webUrlOrNone: SettingParser<URL | null> = (text) => {
+  if (text === '') return null;
+  if (!/^https?:\/\/\S*$/i.test(text) || !URL.canParse(text)) throw new BadSetting('must be an absolute http or https URL');
+  return new URL(text);
+};
+
 /** Parses `name,...` or `*`. */
 export const openHosts: SettingParser<readonly string[]> = (text) => {
   if (text === '') return [];

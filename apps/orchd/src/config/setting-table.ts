@@ -41,6 +41,7 @@ import {
   remoteTypes,
   storageOrModule,
   tokens,
+  webUrlOrNone,
 } from './setting-parsers.js';
 import { ROLES, type Settings } from './settings.js';
 
@@ -110,6 +111,13 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
   handlers: { value: 'DIR', default: '', parse: folderOrNone, help: 'directory of your handler modules' },
   remoteTypes: { ...list(remoteTypes), help: 'job types of remote workers, such as ml.*' },
   httpAllow: { ...list(httpHosts), help: 'hosts that http jobs may connect to, as host[:port],...', caveats: [needsWorkers] },
+  notifyUrl: {
+    value: 'URL',
+    default: '',
+    parse: webUrlOrNone,
+    secret: true,
+    help: "a chat's incoming webhook, which gets a message when a job dies",
+  },
   maxAttempts: {
     value: 'N',
     default: '',

@@ -45,6 +45,7 @@ export interface Settings extends Omit<StorageFlags, 'storage' | 'encryptionKeys
   readonly handlers: string | null;
   readonly remoteTypes: readonly string[];
   readonly httpAllow: readonly HttpHost[];
+  readonly notifyUrl: URL | null;
   /** If this or a retry delay is null, each job type uses its own default. */
   readonly maxAttempts: number | null;
   readonly maxRequeues: number;

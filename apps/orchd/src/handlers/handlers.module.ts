@@ -1,13 +1,15 @@
 import { Logger, Module, type DynamicModule, type Provider } from '@nestjs/common';
-import { HandlerRegistry } from '@orchd/queue';
+import { HandlerRegistry, QueueService } from '@orchd/queue';
 import { systemClock } from '@orchd/storage';
 import { CpuHandler } from './cpu/cpu.handler.js';
 import { ATTEMPT_TIMEOUT, HTTP_ALLOW, HttpHandler } from './http/http.handler.js';
+import { postDeathNotices } from './notices/death-notices.js';
 import type { Settings } from '../config/settings.js';
 import { registerUserHandlers } from './user-handlers.js';
 import { SIMULATION_CLOCK, SIMULATION_OPTIONS, SIMULATION_RANDOM, SimulatedHandler, simulationOptions } from './simulated.handler.js';
 
 const USER_HANDLERS = Symbol('USER_HANDLERS');
+const NOTICES = Symbol('NOTICES');
 
 /** Registers the built-in job types and the modules in the `--handlers` directory. */
 @Module({
@@ -22,13 +24,16 @@ const USER_HANDLERS = Symbol('USER_HANDLERS');
 export class HandlersModule {
   /** The `--handlers` directory is read before the service listens, so that all types are known when the first job arrives. */
   static forRoot(settings: Settings): DynamicModule {
-    const { handlers, httpAllow } = settings;
+    const { handlers, httpAllow, notifyUrl, queues } = settings;
+    const notices = (queue: QueueService, registry: HandlerRegistry) =>
+      notifyUrl && postDeathNotices(queue, registry, notifyUrl, queues[0]!.name);
     const userHandlers = (registry: HandlerRegistry) => handlers && registerUserHandlers(handlers, registry, new Logger('handlers'));
     const providers: Provider[] = [
       { provide: HTTP_ALLOW, useValue: httpAllow },
       { provide: ATTEMPT_TIMEOUT, useValue: settings.timeoutMs },
       { provide: SIMULATION_OPTIONS, useValue: simulationOptions(settings) },
       { provide: USER_HANDLERS, inject: [HandlerRegistry], useFactory: userHandlers },
+      { provide: NOTICES, inject: [QueueService, HandlerRegistry], useFactory: notices },
     ];
     return { module: HandlersModule, providers };
   }

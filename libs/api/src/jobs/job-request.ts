@@ -13,6 +13,8 @@ export interface PayloadRules {
   readonly checks: ReadonlyMap<string, Check>;
   /** A job type whose payload fields may appear at the top level of a request, instead of `type` and `payload`. */
   readonly shortForm?: { readonly type: string; readonly fields: Readonly<Record<string, { readonly default: unknown }>> };
+  /** @internal Returns why the jobs of a schedule are likely to fail in this process, although their payload is valid. */
+  readonly scheduleWarning?: (type: string, payload: unknown) => string | undefined;
 }
 
 /** A validated request and its original body. The body decides whether a repeated key is the same request (R11). */

@@ -44,7 +44,10 @@ export class SchedulesController {
     const { text, overdue, limit = LIMITS.schedules, cursor } = readQuery(ListSchedulesQueryDto, http);
     if (overdue && text !== undefined) throw invalidField('text', 'cannot be combined with overdue');
     const { schedules, nextCursor } = await this.queue.schedules.page({ text, overdue: overdue === 'true', limit, cursor });
-    return { schedules: schedules.map(toListedScheduleDto), next_cursor: nextCursor ?? undefined };
+    return {
+      schedules: schedules.map((schedule) => this.#toListedDto(this.redaction.mask(http, schedule))),
+      next_cursor: nextCursor ?? undefined,
+    };
   }
 
   /** Preview the next three runs of a timing. Nothing is stored. */
@@ -114,13 +117,18 @@ export class SchedulesController {
     return this.#toDto(schedule);
   }
 
+  #toListedDto(schedule: Schedule): ListedScheduleDto {
+    const warning = this.options.payloads?.scheduleWarning?.(schedule.type, schedule.payload);
+    return toListedScheduleDto(warning === undefined ? schedule : { ...schedule, warnings: [...(schedule.warnings ?? []), warning] });
+  }
+
   #toDto(schedule: Schedule): ScheduleDto {
     const { cron, timeZone, everyMs, startAt, endAt, nextAt, payload, meta, maxRuns = Infinity, runCount = 0 } = schedule;
     const timing = { cron: cron ?? undefined, timeZone: timeZone ?? undefined, everyMs: everyMs ?? undefined, startAt, endAt };
     const runs = nextAt === null ? [] : this.queue.schedules.preview(timing, { strict: false }).filter((at) => at >= nextAt);
     // A preview omits a run that is already due, such as the first run of a schedule that starts now.
     if (nextAt !== null && runs[0] !== nextAt && !schedule.overdue) runs.unshift(nextAt);
-    return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs.slice(0, Math.min(3, maxRuns - runCount)) };
+    return { ...this.#toListedDto(schedule), payload, meta, next_runs: runs.slice(0, Math.min(3, maxRuns - runCount)) };
   }
 }
 

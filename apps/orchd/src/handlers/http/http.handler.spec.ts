@@ -1,5 +1,7 @@
-import { afterEach, describe, expect, it } from '@jest/globals';
-import { createQueue } from '@orchd/queue/standalone';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import type { JobRequest } from '@orchd/queue';
+import { createQueue, type CreateQueueOptions, type Queue } from '@orchd/queue/standalone';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,17 +10,112 @@ import { HttpHandler } from './http.handler.js';
 
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 
-it('does not count the death of a job with an invalid payload as deliberate', async () => {
-  const handler = new HttpHandler([]);
-  const queue = await createQueue({ storage: 'memory', log, handlers: { http: handler.handle.bind(handler) } });
-  try {
+describe('a job', () => {
+  let server: Server;
+  let queue: Queue;
+  let url: string;
+  let seen: { path?: string; headers: IncomingHttpHeaders }[];
+
+  /** A request gets the next status, or 200 if none is left. */
+  async function start(statuses: number[] = [], { timeoutMs, ...options }: CreateQueueOptions = {}): Promise<void> {
+    seen = [];
+    server = createServer(({ url: path, headers }, response) =>
+      response.writeHead(statuses[seen.push({ path, headers }) - 1] ?? 200).end(),
+    );
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = server.address() as AddressInfo;
+    url = `http://127.0.0.1:${port}`;
+    const handler = new HttpHandler([{ host: '127.0.0.1', port }], timeoutMs);
+    const handlers = { http: handler.handle.bind(handler) };
+    queue = await createQueue({ ...(!options.adapter && { storage: 'memory' }), log, retryBaseMs: 0, handlers, ...options });
+  }
+  const call = (id: string, payload = {}, more: Partial<JobRequest> = {}) => ({
+    id,
+    type: 'http',
+    payload: { url: `${url}/${id}`, ...payload },
+    ...more,
+  });
+  const run = async (request: JobRequest) => queue.waitFor((await queue.enqueue(request)).id);
+  const paths = () => seen.map(({ path }) => path);
+
+  afterEach(async () => {
+    jest.restoreAllMocks();
+    await queue.close();
+    await once(server.close(), 'close');
+  });
+
+  it.each([{}, { url: null }])('does not die on purpose of a 401 or an invalid payload (%j)', async (payload) => {
+    await start([401]);
     const dead = new Promise((resolve) => queue.on('dead', resolve));
-    await queue.enqueue({ type: 'http', payload: {} });
+    await queue.enqueue(call('a', payload));
     await dead;
     expect(await queue.fleet.endings()).toMatchObject({ died: 1, discarded: 0 });
-  } finally {
-    await queue.close();
-  }
+  });
+
+  it.each([
+    [[409], 'dead', 1],
+    [[500, 409, 409], 'done', 4],
+  ])('with the responses %j is %s after %i starts', async (statuses, state, starts) => {
+    await start(statuses);
+    expect(await run(call('a'))).toMatchObject({ state, starts });
+  });
+
+  it.each<[number, object, Partial<JobRequest>, number?]>([
+    [600_000, {}, {}],
+    [45_000, {}, {}, 45_000],
+    [7_200_000, {}, { timeoutMs: 7_200_000 }, 45_000],
+    [2 ** 31 - 1, {}, {}, 30 * 86_400_000],
+    [20_000, { timeout_ms: 20_000 }, { timeoutMs: 7_200_000 }],
+  ])('waits %i ms for its response with %j and %j', async (expected, payload, more, timeoutMs = 0) => {
+    await start([], { timeoutMs });
+    const timeout = jest.spyOn(AbortSignal, 'timeout');
+    expect(await run(call('a', payload, more))).toMatchObject({ state: 'done' });
+    expect(timeout.mock.calls).toEqual([[expected]]);
+  });
+
+  it('sends no request after a dead child, until both have been retried', async () => {
+    await start([403]);
+    const { error } = (await run(call('drop', {}, { children: [call('backup')] })))!;
+    expect(error!.message).toMatch(/^child backup is dead.*\n.*payload.ignore_failed_children/);
+    for (const id of ['backup', 'drop']) await queue.retry(id);
+    expect([(await queue.waitFor('drop'))!.state, paths()]).toEqual(['done', ['/backup', '/backup', '/drop']]);
+  });
+
+  it.each([
+    ['cancel', {}, []],
+    ['delete', {}, []],
+    ['cancel', { ignore_failed_children: true }, ['/report']],
+  ] as const)('after the action %s on its child and with %j sends %j', async (action, payload, expected) => {
+    await start();
+    await queue.enqueue(call('report', payload, { children: [call('mail', {}, { delayMs: 3_600_000 })] }));
+    await queue[action]('mail');
+    await queue.waitFor('report');
+    expect(paths()).toEqual(expected);
+  });
+
+  it('sends its request when it has stopped waiting for an open child', async () => {
+    await start();
+    const children = [call('mail', {}, { delayMs: 3_600_000 })];
+    expect(await run(call('report', {}, { children, childrenTimeoutMs: 1 }))).toMatchObject({ state: 'done' });
+  });
+
+  it('runs on a storage without children', async () => {
+    const adapter = new MemoryStorageAdapter();
+    Object.assign(adapter, { capabilities: { ...adapter.capabilities, children: false } });
+    jest.spyOn(adapter, 'saved').mockRejectedValue(new Error('not supported'));
+    await start([], { adapter, maxAttempts: 1 });
+    expect(await run(call('a'))).toMatchObject({ state: 'done' });
+  });
+
+  it("has the time of a schedule's run, and a key that depends only on its id and payload", async () => {
+    await start();
+    const time = '2030-01-31T01:00:00.000Z';
+    for (const body of [1, 1, 2]) await queue.delete((await run(call(`schedule:invoices:${time}`, { body })))!.id);
+    await run(call('plain'));
+    const [first, repeated, edited] = seen.map(({ headers }) => headers['orchd-job-key']);
+    expect([repeated === first, edited === first]).toEqual([true, false]);
+    expect(seen.map(({ headers }) => headers['orchd-scheduled-at'])).toEqual([time, time, time, undefined]);
+  });
 });
 
 describe('a redirected POST', () => {
@@ -27,7 +124,12 @@ describe('a redirected POST', () => {
   afterEach(() => Promise.all(servers.splice(0).map((server) => once(server.close(), 'close'))));
 
   /** Runs a job whose first request is redirected. `OTHER` in the location is replaced by the host of a second server. */
-  async function post(path: string, status: number, location: string, { headers = {}, allowsOther = true, answer = OK } = {}) {
+  async function post(
+    path: string,
+    status: number,
+    location: string,
+    { headers = {}, allowsOther = true, answer = OK, follows = false } = {},
+  ) {
     const seen: { method?: string; headers: IncomingHttpHeaders; body: string }[] = [];
     async function listen(): Promise<{ host: string; port: number }> {
       const server = createServer((request, response) => {
@@ -46,7 +148,7 @@ describe('a redirected POST', () => {
     const handler = new HttpHandler(allowsOther ? [first, second] : [first]);
     const queue = await createQueue({ storage: 'memory', log, handlers: { http: handler.handle.bind(handler) } });
     try {
-      const payload = { url: `http://me:sesame@127.0.0.1:${first.port}${path}`, headers, body: [1] };
+      const payload = { url: `http://me:sesame@127.0.0.1:${first.port}${path}`, headers, body: [1], follow_redirects: follows };
       const job = await queue.waitFor((await queue.enqueue({ type: 'http', payload, maxAttempts: 1 })).id);
       return { job, other, followed: seen.slice(1) };
     } finally {
@@ -55,24 +157,34 @@ describe('a redirected POST', () => {
   }
 
   it.each([
-    ['/in?a=1', 301, '//OTHER/in?a=1', 'POST'],
-    ['/in', 302, '//OTHER/in', 'POST'],
-    ['/', 301, '//OTHER/', 'POST'],
-    ['/in', 301, '/in/', 'POST'],
-    ['/in/', 301, '//OTHER/in', 'POST'],
-    ['/in', 307, '/new', 'POST'],
-    ['/in', 301, '/in', 'GET'],
-    ['/in', 301, '//OTHER/receipt', 'GET'],
-    ['/in', 301, '//OTHER/in?ok', 'GET'],
-    ['/in', 302, '/in', 'GET'],
-    ['/in', 302, '/in/', 'GET'],
-    ['/', 302, '//OTHER/', 'GET'],
-    ['/in', 303, '//OTHER/in', 'GET'],
-  ])('to %s continues after a %i to %s as a %s', async (path, status, location, method) => {
-    const { job, followed } = await post(path, status, location);
-    const content = method === 'POST' ? { body: '[1]', headers: { 'content-type': 'application/json' } } : { body: '' };
-    expect(followed).toMatchObject([{ method, ...content }]);
-    expect(job).toMatchObject({ state: 'done', log: [expect.stringContaining(`${status} redirect: ${method} `)] });
+    ['/in?a=1', 301, '//OTHER/in?a=1'],
+    ['/', 301, '//OTHER/'],
+    ['/in', 301, '/in/'],
+    ['/in/', 307, '//OTHER/in'],
+    ['/in/', 308, '/in'],
+  ])('to %s moves with its body after a %i to %s', async (path, status, location) => {
+    for (const follows of [false, true]) {
+      const { job, followed } = await post(path, status, location, { follows });
+      expect(followed).toMatchObject([{ method: 'POST', body: '[1]', headers: { 'content-type': 'application/json' } }]);
+      expect(job).toMatchObject({ state: 'done', log: [expect.stringContaining(`${status} redirect: POST `)] });
+    }
+  });
+
+  it.each([
+    [307, '/login?next=s3cret', 'POST'],
+    [308, '/in#thanks', 'POST'],
+    [301, '/in', 'GET'],
+    [301, '//OTHER/receipt', 'GET'],
+    [301, '//OTHER/in?ok', 'GET'],
+    [302, '/in/', 'GET'],
+    [302, '//OTHER/in', 'GET'],
+    [303, '//OTHER/in', 'GET'],
+  ])('is dead after a %i to %s, and continues as a %s with follow_redirects', async (status, location, method) => {
+    const dead = await post('/in', status, location);
+    const message = new RegExp(`^the response was ${status}, a redirect to http://127.0.0.1:\\d+\\nHint: .*payload.follow_redirects`);
+    expect(dead).toMatchObject({ job: { error: { code: 'discarded', message: expect.stringMatching(message) } }, followed: [] });
+    const { job, followed } = await post('/in', status, location, { follows: true });
+    expect([job!.state, followed]).toMatchObject(['done', [{ method, body: method === 'POST' ? '[1]' : '' }]]);
   });
 
   it.each([
@@ -82,11 +194,11 @@ describe('a redirected POST', () => {
     const { job, other } = await post('/in', 301, '//OTHER/in', { answer });
     expect(job!.error!.message).toContain(message);
     expect(job!.error!.message).toContain(`(after a 301 redirect: POST to http://${other})`);
-    expect((await post('/in', 303, '//OTHER/in', { answer })).job!.error!.message).not.toContain('redirect');
+    expect((await post('/in', 303, '//OTHER/in', { answer, follows: true })).job!.error!.message).not.toContain('redirect');
   });
 
   it('is logged without the parts of the URL that can hold secrets', async () => {
-    const { job, other } = await post('/in', 302, '//you:one@OTHER/two?code=three#four');
+    const { job, other } = await post('/in', 302, '//you:one@OTHER/two?code=three#four', { follows: true });
     expect(job!.log).toEqual([`302 redirect: GET to http://${other}, without the body or content-type`]);
   });
 

@@ -1,10 +1,10 @@
 import { Inject } from '@nestjs/common';
 import { DiscardJob, JobHandler, retryAfterMs, SnoozeJob, type Handler, type Job, type WorkflowContext } from '@orchd/queue';
 import { systemClock } from '@orchd/storage';
-import { createHash } from 'node:crypto';
 import type { HttpHost } from '../../config/settings.js';
 import { HeartbeatTicker } from '../heartbeat-ticker.js';
 import { HTTP, readHttpPayload, type HttpPayload } from './http-payload.js';
+import { jobHeaders } from './job-headers.js';
 import { OutboundRefusal } from './outbound-rules.js';
 import { refusalText, sendRequest, type OutboundResponse } from './send-request.js';
 
@@ -18,7 +18,11 @@ const BUSY = new Set([429, 503]);
 const TRANSIENT = new Set([408, 425, 429]);
 /** A requested delay is honored without charging an attempt, but only this many times. */
 const MAX_SNOOZES = 20;
-const TIMEOUT_HINT = "Hint: To wait longer, raise payload.timeout_ms. The job's own timeout_ms does not extend the request.";
+/** A request waits this long if its job has no time limit. A retry after a shorter time would overlap a slow script. */
+const DEFAULT_TIMEOUT_MS = 600_000;
+/** A job's time limit can exceed the range of a timer. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
+const CHILD_HINT = 'Hint: Retry the child and then this job, or set payload.ignore_failed_children to true.';
 
 /**
  * Sends an HTTP request to a host in `--http-allow`. A 2xx response completes the job, and a permanent 4xx makes it dead at once. Anything
@@ -34,18 +38,23 @@ export class HttpHandler implements Handler<unknown> {
   ) {}
 
   async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {
-    const payload = readHttpPayload(job.payload, jobKey(job));
+    const payload = readHttpPayload(job.payload, jobHeaders(job));
     if ('problem' in payload) throw DiscardJob.fault(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
-    const { response, redirectNote } = await this.#send(payload, job.timeoutMs || this.timeoutMs || Infinity, ctx);
+    if (!payload.ignoresFailedChildren) await assertNoFailedChild(ctx);
+    const { response, redirectNote } = await this.#send(payload, job.timeoutMs || this.timeoutMs, ctx);
     const { status, body } = response;
     if (status >= 200 && status < 300) return { status, body };
     const delayMs = isBusy(response) && job.releases < MAX_SNOOZES ? retryAfterMs(response) : null;
     if (delayMs !== null) throw new SnoozeJob(delayMs);
     const refusal = refusalText(status, body, payload) + redirectNote;
-    throw status >= 400 && status < 500 && !TRANSIENT.has(status) ? new DiscardJob(refusal) : new Error(refusal);
+    throw isFinal(status, job) ? DiscardJob.fault(refusal) : new Error(refusal);
   }
 
-  /** `redirectNote` is a suffix for error messages. It is empty unless a redirect has repeated a request that can change data. */
+  /**
+   * `redirectNote` is a suffix for error messages. It is empty unless a redirect has repeated a request that can change data.
+   *
+   * @param attemptMs the job's time limit, or 0 for none
+   */
   async #send(
     payload: HttpPayload,
     attemptMs: number,
@@ -53,7 +62,8 @@ export class HttpHandler implements Handler<unknown> {
   ): Promise<{ response: OutboundResponse; redirectNote: string }> {
     const stopBeating = this.#ticker.subscribe(() => ctx.heartbeat());
     const sentAtMs = performance.now();
-    const timeout = AbortSignal.timeout(payload.timeoutMs);
+    const timeoutMs = payload.timeoutMs ?? Math.min(attemptMs || DEFAULT_TIMEOUT_MS, MAX_TIMER_MS);
+    const timeout = AbortSignal.timeout(timeoutMs);
     // Node 20 never frees a signal from `AbortSignal.any` that has a listener.
     const request = new AbortController();
     const sources = [ctx.signal, timeout];
@@ -70,15 +80,17 @@ export class HttpHandler implements Handler<unknown> {
     try {
       const response = await sendRequest({ ...payload, body: text }, this.allowed, request.signal, onRedirect, {
         sentAtMs,
-        timeoutsMs: [payload.timeoutMs, attemptMs],
+        timeoutsMs: [timeoutMs, attemptMs || Infinity],
         shutdown: ctx.shutdown,
         onEndUnseen: (reason) => ctx.log(`the end of the response was not seen, because ${timeout.aborted ? 'the time is up' : reason}`),
       });
       return { response, redirectNote };
     } catch (error) {
-      if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message + redirectNote);
+      if (error instanceof OutboundRefusal) throw DiscardJob.fault(error.message.replace(/$/m, () => redirectNote));
       const failure = redirectNote === '' || ctx.signal.aborted ? error : new Error(`the request failed${redirectNote}`, { cause: error });
-      throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms${redirectNote}\n${TIMEOUT_HINT}`) : failure;
+      if (!timeout.aborted) throw failure;
+      const limit = payload.timeoutMs === undefined ? "the job's timeout_ms" : 'payload.timeout_ms';
+      throw timeoutError(`${timeoutMs} ms${redirectNote}`, limit);
     } finally {
       for (const source of sources) source.removeEventListener('abort', abort);
       stopBeating();
@@ -86,9 +98,20 @@ export class HttpHandler implements Handler<unknown> {
   }
 }
 
-/** Identifies a job across its attempts. An id can be used again, and can contain personal data that the receiver must not see. */
-function jobKey({ id, createdAt }: Job): string {
-  return createHash('sha256').update(`${createdAt} ${id}`).digest('hex').slice(0, 32);
+function timeoutError(wait: string, limit: string): Error {
+  return new Error(`no complete response within ${wait}\nHint: To wait longer, raise ${limit}.`);
+}
+
+/** The receiver cannot see the children, and a request often depends on them, as dropping old data depends on its backup. */
+async function assertNoFailedChild(ctx: WorkflowContext): Promise<void> {
+  for await (const { id, state } of ctx.outcomes()) {
+    if (state === 'dead' || state === 'cancelled') throw DiscardJob.fault(`child ${id} is ${state}, so no request was sent\n${CHILD_HINT}`);
+  }
+}
+
+/** A receiver that recognizes repeats responds with 409 while it is still handling the first request, which may yet fail. */
+function isFinal(status: number, { starts }: Job): boolean {
+  return status >= 400 && status < 500 && !TRANSIENT.has(status) && (status !== 409 || starts === 1);
 }
 
 /** Some APIs, such as GitHub's, report a rate limit as 403. Only the headers distinguish that from a missing permission. */

@@ -41,14 +41,21 @@ LOOPBACK.addAddress('::1', 'ipv6');
 /** Throws {@link OutboundRefusal} unless the URL is http or https and its host and port are allowed. */
 export function assertAllowed(url: URL, allowed: readonly HttpHost[]): void {
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new OutboundRefusal(`${url.protocol} is neither http: nor https:`);
-  const host = bareHost(url);
-  // A URL drops the default port of its scheme, even if it was written out.
-  const defaultPort = url.protocol === 'https:' ? 443 : 80;
-  const port = url.port === '' ? defaultPort : Number(url.port);
-  if (!allowed.some((entry) => (entry.port ?? defaultPort) === port && matches(entry.host, host))) {
+  const { host, port } = allowing(url);
+  if (!allowed.some((entry) => (entry.port ?? defaultPortOf(url)) === port && matches(entry.host, host))) {
     throw new OutboundRefusal(`${url.host} is not listed in --http-allow`);
   }
   if (isIP(host) !== 0) assertAddress(host, host);
+}
+
+/** Returns the entry of `--http-allow` that allows exactly this URL's host and port. */
+export function allowing(url: URL): HttpHost {
+  // A URL drops the default port of its scheme, even if it was written out.
+  return { host: bareHost(url), port: url.port === '' ? defaultPortOf(url) : Number(url.port) };
+}
+
+function defaultPortOf({ protocol }: URL): number {
+  return protocol === 'https:' ? 443 : 80;
 }
 
 /**

@@ -1,19 +1,22 @@
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { once } from 'node:events';
-import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { createServer, Socket, type AddressInfo, type Server } from 'node:net';
 import { refusalText, sendRequest, type OutboundResponse } from './send-request.js';
 
 describe('a request', () => {
   let server: Server;
   // Waits for every connection.
   afterEach(() => new Promise<void>((resolve) => server.close(() => resolve())));
+  afterEach(() => {
+    jest.restoreAllMocks();
+  });
 
   /** Sends a request to a server that passes each connection to the callback once the request has arrived. */
-  async function send(answer: (socket: Socket) => void, signal = new AbortController().signal): Promise<OutboundResponse> {
+  async function send(answer: (socket: Socket) => void, signal = new AbortController().signal, scheme = 'http'): Promise<OutboundResponse> {
     server = createServer((socket) => socket.on('error', () => undefined).once('data', () => answer(socket)));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const { port } = server.address() as AddressInfo;
-    const request = { method: 'GET', url: new URL(`http://127.0.0.1:${port}/`), headers: {}, body: null };
+    const request = { method: 'GET', url: new URL(`${scheme}://127.0.0.1:${port}/`), headers: {}, body: null };
     return sendRequest(request, [{ host: '127.0.0.1', port }], signal);
   }
 
@@ -24,6 +27,44 @@ describe('a request', () => {
 
   it('accepts a response without a length that ends when the connection closes', async () => {
     expect(await send((socket) => socket.end('HTTP/1.1 200 OK\r\n\r\nwhole'))).toMatchObject({ status: 200, body: 'whole' });
+  });
+
+  it.each([`Link: ${'a'.repeat(60_000)}`, 'Set-Cookie: probe=a\x01b', 'Policy: a;\r\n  b'])(
+    'accepts a header that curl reads (%#)',
+    async (header) => {
+      const response = await send((socket) => socket.end(`HTTP/1.1 200 OK\r\n${header}\r\nContent-Length: 2\r\n\r\nok`));
+      expect(response).toMatchObject({ status: 200, body: 'ok' });
+    },
+  );
+
+  it.each([
+    'HTTP/1.1 200 OK\r\nContent-Length: 20\r\n\r\nok',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n',
+    'HTTP/1.1 200 OK\r\nContent-Ty',
+    `HTTP/1.1 200 OK\r\nLink: ${'a'.repeat(70_000)}\r\n\r\n`,
+    '220 mail.example.org ESMTP\r\n\r\n',
+  ])('fails after a cut or foreign response (%#)', async (bytes) => {
+    await expect(send((socket) => socket.end(bytes))).rejects.toMatchObject({ code: expect.stringMatching(/^(ECONNRESET|HPE_)/) });
+  });
+
+  it('gives up a TLS handshake after 30 seconds', async () => {
+    const timers = jest.spyOn(globalThis, 'setTimeout');
+    const passTime = (): void => timers.mock.calls.find(([, ms]) => ms === 30_000)![0]();
+    await expect(send(passTime, undefined, 'https')).rejects.toThrow('no connection within 30000 ms');
+  });
+
+  it('gives each address 500 ms, and keeps a connection alive instead of limiting it', async () => {
+    const [connect, keepAlive] = [jest.spyOn(Socket.prototype, 'connect'), jest.spyOn(Socket.prototype, 'setKeepAlive')];
+    const [timers, cleared] = [jest.spyOn(globalThis, 'setTimeout'), jest.spyOn(globalThis, 'clearTimeout')];
+    let isLimited = true;
+    await send((socket) => {
+      const timer = timers.mock.results[timers.mock.calls.findIndex(([, ms]) => ms === 30_000)]!.value;
+      isLimited = !cleared.mock.calls.some(([argument]) => argument === timer);
+      socket.end('HTTP/1.1 200 OK\r\n\r\n');
+    });
+    expect(isLimited).toBe(false);
+    expect(connect.mock.calls.flat(2)).toContainEqual(expect.objectContaining({ autoSelectFamilyAttemptTimeout: 500 }));
+    expect(keepAlive).toHaveBeenCalledWith(true, 60_000);
   });
 
   it('fails if it times out in the middle of a response without a length', async () => {

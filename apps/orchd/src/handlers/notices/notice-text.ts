@@ -1,0 +1,24 @@
+import { escapeControls } from '@orchd/api/display';
+
+/** The payload of a notice. It describes a dead job. */
+export interface Notice {
+  readonly id: string;
+  readonly type: string;
+  readonly error: string;
+}
+
+/** No chat gives these characters a meaning. */
+const PLAIN = /^[\p{L}\p{N} .,:'()-]*$/u;
+/** Chats find mentions such as `<!channel>` and `@all` even in code. A backtick would finish the code, and brackets make a link. */
+const ACTIVE = /[<>@`[\]]/g;
+const TO_FULL_WIDTH = 0xfee0;
+
+export function noticeText({ id, type, error }: Notice): string {
+  return `orchd: the job ${asText(id)} (${asText(type)}) is dead: ${asText(error)}`;
+}
+
+/** Keeps a chat from interpreting a value. Each chat has its own escapes, but all of them show code and full-width characters as they are. */
+function asText(value: string): string {
+  if (PLAIN.test(value)) return value;
+  return `\`${escapeControls(value).replace(ACTIVE, (character) => String.fromCharCode(character.charCodeAt(0) + TO_FULL_WIDTH))}\``;
+}
