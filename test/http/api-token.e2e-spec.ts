@@ -27,7 +27,7 @@ it('with a token set, the probes are public and every other route requires the t
   };
   expect(await load({ ORCHD_API_TOKEN: '' })).toBe(1);
   expect(await load({ ORCHD_API_TOKEN: TOKEN })).toBe(0);
-  const stats = await service.call<{ submitted: number }>('GET', '/stats', shows(`bearer ${TOKEN}`));
+  const stats = await service.call<{ submitted: number }>('GET', '/stats', { headers: { authorization: `bearer ${TOKEN}` } });
   expect(stats.body.submitted).toBe(21);
   expect(service.stdout + service.stderr).not.toContain(TOKEN);
 });
