@@ -40,11 +40,14 @@ async function die(id: string, type: string, time: string): Promise<string[]> {
   return (await queue.list({ type: NOTICE })).jobs.map(({ payload }) => (payload as Job).id);
 }
 
-it("posts only the first line of a job's error, even if the job is removed", async () => {
+it.each([
+  ['it bounced\nada@example.org', 'it bounced'],
+  ['the response was 422: no customer ada@example.org', 'the response was 422'],
+])('posts only the start of the error %j, even if the job is removed', async (payload, start) => {
   const notice = next('done');
-  await queue.enqueue({ id: 'a', type: 'mail', payload: 'it bounced\nada@example.org', removeOnDead: true });
+  await queue.enqueue({ id: 'a', type: 'mail', payload, removeOnDead: true });
   expect(await notice).toMatchObject({ priority: 9, result: { status: 200 } });
-  expect(posted).toEqual([{ text: 'orchd: the job a (mail) is dead: it bounced' }]);
+  expect(posted).toEqual([{ text: `orchd: the job a (mail) is dead: ${start}` }]);
 });
 
 it('enqueues one notice an hour for each schedule and each type, and none for a notice', async () => {

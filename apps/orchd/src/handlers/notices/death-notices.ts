@@ -17,8 +17,7 @@ export function postDeathNotices(queue: QueueService, registry: HandlerRegistry,
   registry.register(NOTICE, ({ payload }: Job, ctx: JobContext) => post(url, payload as Notice, ctx.signal), LIMITS);
   registry.events.on('dead', async ({ id, type, error, finishedAt }) => {
     if (type === NOTICE) return;
-    // Later lines can hold personal data.
-    const payload: Notice = { id, type, error: error?.message.split('\n', 1)[0] ?? '' };
+    const payload: Notice = { id, type, error: headOf(error?.message ?? '') };
     const hour = new Date(finishedAt ?? Date.now()).toISOString().slice(0, 'YYYY-MM-DDTHH'.length);
     const schedule = scheduleNameOf(id);
     const dedupeKey = `${NOTICE} ${hour} ${schedule === null ? `type ${type}` : `schedule ${schedule}`}`;
@@ -27,6 +26,11 @@ export function postDeathNotices(queue: QueueService, registry: HandlerRegistry,
       if (!hasCode(failure, 'conflict')) throw failure;
     });
   });
+}
+
+/** Later lines can hold personal data, and so can the body of a response, which an `http` job quotes in its first line. */
+function headOf(message: string): string {
+  return /^the response was \d+(?=: )|^.*/.exec(message)![0];
 }
 
 /** The URL is a secret. A response or a network error can quote it, so only the status or the error's code is kept. */
