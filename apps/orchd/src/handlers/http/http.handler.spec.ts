@@ -25,7 +25,7 @@ describe('a job', () => {
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const { port } = server.address() as AddressInfo;
     url = `http://127.0.0.1:${port}`;
-    const handler = new HttpHandler([{ host: '127.0.0.1', port }], timeoutMs);
+    const handler = new HttpHandler({ get: (id) => queue.internals.storage.get(id) }, [{ host: '127.0.0.1', port }], timeoutMs);
     const handlers = { http: handler.handle.bind(handler) };
     queue = await createQueue({ ...(!options.adapter && { storage: 'memory' }), log, retryBaseMs: 0, handlers, ...options });
   }
@@ -145,8 +145,8 @@ describe('a redirected POST', () => {
     }
     const [first, second] = [await listen(), await listen()];
     const other = `127.0.0.1:${second.port}`;
-    const handler = new HttpHandler(allowsOther ? [first, second] : [first]);
-    const queue = await createQueue({ storage: 'memory', log, handlers: { http: handler.handle.bind(handler) } });
+    const handler = new HttpHandler({ get: (id) => queue.internals.storage.get(id) }, allowsOther ? [first, second] : [first]);
+    const queue: Queue = await createQueue({ storage: 'memory', log, handlers: { http: handler.handle.bind(handler) } });
     try {
       const payload = { url: `http://me:sesame@127.0.0.1:${first.port}${path}`, headers, body: [1], follow_redirects: follows };
       const job = await queue.waitFor((await queue.enqueue({ type: 'http', payload, maxAttempts: 1 })).id);

@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common';
 import { DiscardJob, JobHandler, retryAfterMs, SnoozeJob, type Handler, type Job, type WorkflowContext } from '@orchd/queue';
-import { systemClock } from '@orchd/storage';
+import { StorageAdapter, systemClock } from '@orchd/storage';
 import type { HttpHost } from '../../config/settings.js';
 import { HeartbeatTicker } from '../heartbeat-ticker.js';
 import { HTTP, readHttpPayload, type HttpPayload } from './http-payload.js';
@@ -33,6 +33,7 @@ export class HttpHandler implements Handler<unknown> {
   readonly #ticker = new HeartbeatTicker(systemClock, BEAT_MS);
 
   constructor(
+    @Inject(StorageAdapter) private readonly storage: Pick<StorageAdapter, 'get'>,
     @Inject(HTTP_ALLOW) private readonly allowed: readonly HttpHost[],
     @Inject(ATTEMPT_TIMEOUT) private readonly timeoutMs = 0,
   ) {}
@@ -40,7 +41,8 @@ export class HttpHandler implements Handler<unknown> {
   async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {
     const payload = readHttpPayload(job.payload, jobHeaders(job));
     if ('problem' in payload) throw DiscardJob.fault(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
-    if (!payload.ignoresFailedChildren) await assertNoFailedChild(ctx);
+    // The counts take one read, whereas the outcomes take three.
+    if (!payload.ignoresFailedChildren && (await this.storage.get(job.id))?.children) await assertNoFailedChild(ctx);
     const { response, redirectNote } = await this.#send(payload, job.timeoutMs || this.timeoutMs, ctx);
     const { status, body } = response;
     if (status >= 200 && status < 300) return { status, body };

@@ -30,7 +30,7 @@ async function start(answer: (response: ServerResponse) => unknown, timeoutMs = 
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   url = `http://127.0.0.1:${port}`;
-  const handler = new HttpHandler([{ host: '127.0.0.1', port }], timeoutMs);
+  const handler = new HttpHandler({ get: (id) => queue.internals.storage.get(id) }, [{ host: '127.0.0.1', port }], timeoutMs);
   queue = await createQueue({
     storage: 'memory',
     log,

@@ -45,7 +45,6 @@ export class ChildStore {
 
   /** A retried child still has its old outcome. If a child is open without one, the parent's wait has timed out or was stopped. */
   async hasRetried({ id }: JobRecord): Promise<boolean> {
-    if (!this.storage.capabilities.children) return false;
     const { values } = await this.storage.saved(id, { of: 'open' });
     const outcomes = await Promise.all(
       values.map(({ name }) => firstSaved(this.storage, id, { of: 'outcomes', prefix: name, brief: true })),
@@ -55,7 +54,6 @@ export class ChildStore {
 
   /** Merges the open and the finished children into one page. */
   async list(parent: JobRecord, name: string | null, cursor: string): Promise<SavedList> {
-    if (!this.storage.capabilities.children) return { values: [], nextCursor: null };
     const query = { prefix: name === null ? '' : idPrefix(parent, name), cursor, limit: PAGE_SIZE };
     // In this order, a child that finishes between the two reads appears in both instead of in neither.
     const open = await this.storage.saved(parent.id, { of: 'open', ...query });
