@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import type { JobDto, ListedScheduleDto, ScheduleDto, ScheduleRequestDto, SchedulesDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/display';
 import type { Command } from 'commander';
@@ -68,7 +69,7 @@ export function addScheduleCommands(program: Command): void {
   add('show', 'show a schedule with its payload and next three runs', (service, path) => service.get(path), describeSchedule);
   add('pause', 'stop adding jobs until the schedule is resumed', pause, hasBeen('paused'));
   add('resume', 'continue with the next run', (service, path) => service.post(`${path}/resume`), describeSchedule);
-  add('run', 'add an extra job now, and print its ID', (service, path) => service.post(`${path}/run`, {}, {}), jobId);
+  add('run', 'add an extra job now, and print its ID', (service, path) => service.post(`${path}/run`, {}, {}, randomUUID()), jobId);
   add('delete', 'delete a schedule, but keep its jobs', (service, path) => service.delete(path), hasBeen('deleted'));
 }
 

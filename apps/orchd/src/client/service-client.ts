@@ -1,3 +1,4 @@
+import { changedNothing, isOrchdError, unknownOutcomeText } from '@orchd/api/display';
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError, UsageError } from '../cli/command-error.js';
@@ -26,14 +27,14 @@ export class ServiceRejection extends CommandError {
 
 /** There was no response, or the response did not come from orchd. */
 export class ServiceUnreachable extends CommandError {
-  constructor(message: string) {
-    super(EXIT.unreachable, message);
+  constructor(message: string, options?: ErrorOptions) {
+    super(EXIT.unreachable, message, options);
   }
 }
 
 /**
- * The HTTP API of a running service. A request that gets a 503 or 429 is retried a few times, after the delay that the service asks for. A retry
- * cannot create a second job, because every new job has an idempotency key or a unique key.
+ * The HTTP API of a running service. A request that gets a 503 or 429 is retried a few times, after the delay that the service asks for. A
+ * change is retried only if it has an idempotency key, or if orchd has answered that nothing changed.
  */
 export class ServiceClient {
   constructor(
@@ -70,8 +71,8 @@ export class ServiceClient {
     return (await this.request<T>('GET', path, query)).body;
   }
 
-  async post<T>(path: string, query: Query = {}, body?: unknown): Promise<T> {
-    return (await this.request<T>('POST', path, query, body)).body;
+  async post<T>(path: string, query: Query = {}, body?: unknown, key?: string): Promise<T> {
+    return (await this.request<T>('POST', path, query, body, key)).body;
   }
 
   async put<T>(path: string, body: unknown): Promise<T> {
@@ -95,16 +96,29 @@ export class ServiceClient {
       if (path === '/jobs' && !hasKey(body)) headers['idempotency-key'] = randomUUID();
     }
     const request = { method, headers, body: body === undefined ? null : JSON.stringify(body) };
+    const isChange = method !== 'GET';
+    const isRepeatable = !isChange || 'idempotency-key' in headers || hasIdempotentJobs(path, body);
+    // A later rejection does not prove that an earlier try had no effect.
+    let mayBeApplied = false;
     for (let tries = 1; ; tries++) {
-      const response = await this.#send(url, request);
-      const { status } = response;
-      const text = await response.text().catch((error: unknown) => this.#unreachable(error));
-      const answer = parseJson(text);
-      if (response.ok && answer === undefined) throw this.#notOrchd('its response is not JSON');
-      if (response.ok) return { status, body: answer as T };
-      if ((status !== 503 && status !== 429) || tries === MAX_TRIES) throw this.#rejection(status, answer);
+      const { response, answer } = await this.#exchange(url, request).catch((error: ServiceUnreachable) => {
+        throw isChange && (mayBeApplied || !failedToConnect(error.cause)) ? withUnknownOutcome(error) : error;
+      });
+      const { ok, status } = response;
+      if (ok && answer !== undefined) return { status, body: answer as T };
+      mayBeApplied ||= isChange && !changedNothing(answer);
+      if ((status !== 503 && status !== 429) || tries === MAX_TRIES || (mayBeApplied && !isRepeatable)) {
+        const error = ok ? this.#notOrchd('its response is not JSON') : this.#rejection(status, answer);
+        throw mayBeApplied ? withUnknownOutcome(error) : error;
+      }
       await setTimeout(1000 * Math.min(Number(response.headers.get('retry-after')) || 1, MAX_RETRY_DELAY_S));
     }
+  }
+
+  /** The answer is undefined if the body is not JSON. */
+  async #exchange(url: URL, request: RequestInit): Promise<{ response: Response; answer: unknown }> {
+    const response = await this.#send(url, request);
+    return { response, answer: parseJson(await response.text().catch((error: unknown) => this.#unreachable(error))) };
   }
 
   /** After a 301, 302 or 303, fetch would turn a POST into a GET, which succeeds without doing anything. */
@@ -126,7 +140,7 @@ export class ServiceClient {
   #unreachable(error: unknown): never {
     const { cause, message } = error as Error & { cause?: NodeJS.ErrnoException };
     const reason = cause?.code ?? cause?.message ?? message;
-    throw new ServiceUnreachable(`no response from ${this.base}: ${reason}. Set --url or ORCHD_URL to use another address`);
+    throw new ServiceUnreachable(`no response from ${this.base}: ${reason}. Set --url or ORCHD_URL to use another address`, { cause });
   }
 
   #notOrchd(reason: string): Error {
@@ -135,10 +149,9 @@ export class ServiceClient {
   }
 
   #rejection(status: number, answer: unknown): Error {
-    const { code, message } = (answer ?? {}) as { code?: unknown; message?: string };
-    if (typeof code === 'string') {
+    if (isOrchdError(answer)) {
       const advice = status === 401 ? '. Pass the token with --token or ORCHD_API_TOKEN' : '';
-      return new ServiceRejection(status, code, `${message ?? code}${advice}`);
+      return new ServiceRejection(status, answer.code, answer.message + advice);
     }
     const source = `a proxy or an application at ${this.base} responded with ${status}`;
     if (status === 413) return new ServiceRejection(status, 'payload_too_large', `the body is too large: ${source}`);
@@ -152,6 +165,25 @@ export function unless<T>(statuses: readonly number[], request: Promise<T>): Pro
     if (error instanceof ServiceRejection && statuses.includes(error.status)) return undefined;
     throw error;
   });
+}
+
+function withUnknownOutcome(error: Error): Error {
+  error.message = unknownOutcomeText(error.message);
+  return error;
+}
+
+/** Whether a request was certainly not sent. A host with several addresses fails with one error for each. */
+function failedToConnect(cause: unknown): boolean {
+  if (cause instanceof AggregateError) return cause.errors.every(failedToConnect);
+  const { syscall, code } = (cause ?? {}) as NodeJS.ErrnoException;
+  return syscall === 'connect' || syscall === 'getaddrinfo' || code === 'UND_ERR_CONNECT_TIMEOUT';
+}
+
+/** An ID or a dedupe key works as an idempotency key. A `unique` or `debounce` key does not, because it is released when its job runs. */
+function hasIdempotentJobs(path: string, body: unknown): boolean {
+  if (path !== '/jobs' && path !== '/jobs/batch') return false;
+  const jobs = path === '/jobs' ? [body] : (body as { jobs: unknown[] }).jobs;
+  return (jobs as Record<string, unknown>[]).every((job) => (job.id ?? job.dedupe_key ?? null) !== null);
 }
 
 function parseJson(text: string): unknown {
@@ -168,7 +200,7 @@ export function pathOf(collection: 'jobs' | 'queues' | 'schedules' | 'processes'
   return `/${collection}/${encodeURIComponent(name)}`;
 }
 
-/** Whether a job request is safe to repeat. */
+/** Whether a job request has a key of its own, in which case the client adds none. */
 export function hasKey(body: unknown): boolean {
   return ['id', 'dedupe_key', 'unique', 'debounce'].some((field) => (body as Record<string, unknown>)[field] !== undefined);
 }

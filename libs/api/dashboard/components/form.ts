@@ -1,4 +1,4 @@
-import { ApiError } from '../data/api.js';
+import { ApiError, failureText } from '../data/api.js';
 import { dialogElement, showDialog } from './dialog.js';
 import { button, html, nothing, render, type Content, type TemplateResult } from './elements.js';
 
@@ -59,7 +59,7 @@ export async function openForm<Name extends string>({ title, text, fields, submi
       await send(Object.fromEntries(values) as Record<Name, string>);
       if (!isClosed) dialog.close();
     } catch (error) {
-      failure = error instanceof ApiError ? error : new ApiError(0, '', 'orchd is not responding. It is safe to try again.');
+      failure = error instanceof ApiError ? error : new ApiError(0, '', failureText(error));
       draw();
       dialog.querySelector<HTMLElement>('[aria-invalid=true]')?.focus();
     }

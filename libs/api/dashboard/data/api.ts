@@ -1,5 +1,7 @@
 import type { AccessDto, ErrorDto } from '@orchd/api';
+import { changedNothing, isOrchdError, unknownOutcomeText } from '@orchd/api/display';
 
+const NO_RESPONSE = 'orchd is not responding';
 const TOKEN_KEY = 'orchd.token';
 const TIMEOUT_MS = 10_000;
 /** Cancelling a parent with 100,000 children takes much longer than any read. */
@@ -43,11 +45,12 @@ export function toParams(query: Query): URLSearchParams {
 }
 
 export function failureText(error: unknown): string {
-  return error instanceof ApiError ? error.message : 'orchd is not responding. The action may or may not have been applied.';
+  return error instanceof ApiError ? error.message : NO_RESPONSE;
 }
 
 /**
- * Calls the API. Rejects with an {@link ApiError} for any status other than 2xx, and with another error if no response arrives in time.
+ * Calls the API. Rejects with an {@link ApiError}, or with another error if a read gets no response in time. The message of a failed change
+ * states whether it may have been applied, so callers add nothing about that.
  *
  * @param query empty and undefined values are not sent
  */
@@ -68,11 +71,27 @@ export async function call<T>(
   };
   const signal = AbortSignal.timeout(method === 'GET' ? TIMEOUT_MS : CHANGE_TIMEOUT_MS);
   // The browser must not apply `max-stale` to its own cache.
-  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal, cache: 'no-store' });
-  const body = (await response.json().catch(() => ({}))) as Partial<ErrorDto>;
-  if (!response.ok)
-    throw new ApiError(response.status, body.code ?? '', body.message ?? `orchd responded with status ${response.status}`, body.fields);
-  return body as T;
+  const request: RequestInit = { method, headers, body: JSON.stringify(json), signal, cache: 'no-store' };
+  const isChange = method !== 'GET';
+  const { response, body } = await send(url, request).catch((error: unknown) => {
+    throw isChange ? new ApiError(0, 'outcome_unknown', unknownOutcomeText(NO_RESPONSE)) : error;
+  });
+  // A redirect, such as one to a sign-in page, can turn a change into a GET that succeeds.
+  if (response.ok && body !== undefined && !(isChange && response.redirected)) return body as T;
+  const { status } = response;
+  const { code, message, fields }: Partial<ErrorDto> = isOrchdError(body) ? body : {};
+  const reason = message ?? `A proxy or an application responded with status ${status} instead of orchd`;
+  if (isChange && !changedNothing(body)) throw new ApiError(status, 'outcome_unknown', unknownOutcomeText(reason));
+  throw new ApiError(status, code ?? '', reason, fields);
+}
+
+/** The body is undefined if it is not JSON. */
+async function send(url: URL, request: RequestInit): Promise<{ response: Response; body: unknown }> {
+  const response = await fetch(url, request);
+  const body: unknown = await response.json().catch((error: unknown) => {
+    if (!(error instanceof SyntaxError)) throw error;
+  });
+  return { response, body };
 }
 
 export function pathOf(collection: 'jobs' | 'queues' | 'queue-settings' | 'schedules' | 'processes', name: string): string {
@@ -98,7 +117,7 @@ export function mayOperate(): boolean {
   return access?.scopes.includes('operate') ?? false;
 }
 
-/** Returns the header that lets one form be submitted again after a lost response, without a second effect. */
+/** Returns the header that lets one request be sent again after a lost response, without a second effect. */
 export function newIdempotencyKey(): Record<string, string> {
   return { 'idempotency-key': `dashboard-${crypto.getRandomValues(new Uint32Array(3)).join('-')}` };
 }

@@ -1,7 +1,8 @@
 import { BadRequestException, HttpException, NotFoundException } from '@nestjs/common';
 import { describe, expect, it } from '@jest/globals';
 import { InvalidArgumentError, OrchdError, type ErrorCode } from '@orchd/storage';
-import { ERROR_STATUS, errorAnswer } from './error-answer.js';
+import { ERROR_STATUS } from '../display/index.js';
+import { errorAnswer } from './error-answer.js';
 import { HttpProblem, invalidField, invalidFields, type HttpErrorCode } from './http-problem.js';
 import { openApiDocument } from './openapi.js';
 

@@ -1,6 +1,7 @@
 import { HttpException } from '@nestjs/common';
 import { InvalidArgumentError, OrchdError } from '@orchd/storage/core';
 import { isUndecryptable, problemOf } from '@orchd/storage/internal';
+import { ERROR_STATUS } from '../display/index.js';
 import { HttpProblem, type HttpErrorCode } from './http-problem.js';
 
 /** The body of every error response. */
@@ -13,42 +14,6 @@ export interface ErrorDto {
   /** Maps each invalid field to its problem. */
   readonly fields?: Readonly<Record<string, string>>;
 }
-
-/** The HTTP status of each error code (R13, R15). */
-export const ERROR_STATUS: Readonly<Record<HttpErrorCode, number>> = {
-  invalid_argument: 400,
-  malformed_request: 400,
-  unauthorized: 401,
-  forbidden: 403,
-  foreign_origin: 403,
-  not_found: 404,
-  method_not_allowed: 405,
-  request_timeout: 408,
-  conflict: 409,
-  lease_lost: 409,
-  already_finished: 409,
-  not_dead: 409,
-  not_finished: 409,
-  payload_too_large: 413,
-  uri_too_long: 414,
-  unsupported_media_type: 415,
-  expectation_failed: 417,
-  headers_too_large: 431,
-  too_many_requests: 429,
-  rejected: 400, // The status that the application chose replaces this one.
-  internal: 500,
-  not_open: 503,
-  storage_unavailable: 503,
-  storage_full: 503,
-  storage_slow: 503,
-  storage_busy: 503,
-  storage_locked: 503,
-  storage_damaged: 503,
-  storage_migrated: 503,
-  outcome_unknown: 503,
-  starting: 503,
-  draining: 503,
-};
 
 const RETRY_AFTER_S = 1;
 

@@ -4,7 +4,8 @@ import { withoutResponses } from '@orchd/queue/internal';
 import { InvalidArgumentError, OrchdError } from '@orchd/storage/core';
 import { isUndecryptable, problemOf } from '@orchd/storage/internal';
 import type { ServerResponse } from 'node:http';
-import { answer, ERROR_STATUS, type ErrorAnswer } from './error-answer.js';
+import { ERROR_STATUS } from '../display/index.js';
+import { answer, type ErrorAnswer } from './error-answer.js';
 import { nodeResponse, type HttpReply } from './http-message.js';
 
 const JSON_TYPE = 'application/json; charset=utf-8';
