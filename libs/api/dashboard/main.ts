@@ -11,6 +11,8 @@ import { linkToMeta } from './data/job-search.js';
 import { banner, overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
 import { queueSettings } from './views/queue-settings.js';
 import { schedules } from './views/schedules.js';
+import { dropRepeatedPresses, holdButton, keepFocusOnTarget } from './components/press.js';
+import { setQueuePaused } from './views/queues.js';
 import { restoreScroll } from './components/scroll.js';
 import { mayNotRead, signIn } from './views/sign-in.js';
 import { findProblems } from '@orchd/api/problems';
@@ -99,7 +101,7 @@ function accept(data: PageData): void {
 }
 
 function perform(work: () => Promise<unknown>): void {
-  void work()
+  void holdButton(work)
     .catch((error: unknown) => toast(failureText(error)))
     .then(refresh);
 }
@@ -129,6 +131,7 @@ function searchField(): HTMLInputElement | null {
 const OVERVIEW_ACTIONS: OverviewActions = {
   perform,
   selectPeriod,
+  setPaused: (queue, paused) => setQueuePaused(shown?.queues.find((one) => one.queue === queue) ?? { queue }, paused, perform),
   runNow: (list) => performOnMany(list.queue, (paused) => actOnMatching('run', listedJobs('run', list), paused)),
   retry: (group) => performOnMany(group.queue, (paused) => actOnMatching('retry', groupJobs(group, shown?.errors?.errors ?? []), paused)),
 };
@@ -180,9 +183,11 @@ function draw(): void {
     void refresh();
   };
   const door = denial?.status === 403 ? mayNotRead(denial.message, hasToken() ? signOut : null) : signIn(hasToken(), enter);
-  render(denial === null ? page() : door, document.querySelector<HTMLElement>('#main')!);
-  render(rail(), document.querySelector<HTMLElement>('.rail')!);
-  render(foot(), document.querySelector<HTMLElement>('.foot')!);
+  keepFocusOnTarget(() => {
+    render(denial === null ? page() : door, document.querySelector<HTMLElement>('#main')!);
+    render(rail(), document.querySelector<HTMLElement>('.rail')!);
+    render(foot(), document.querySelector<HTMLElement>('.foot')!);
+  });
 }
 
 function signOut(): void {
@@ -272,6 +277,7 @@ function foot(): TemplateResult | typeof nothing {
     ${hasToken() ? button('Sign out', signOut, 'bare') : nothing}`;
 }
 
+dropRepeatedPresses();
 addEventListener('hashchange', () => {
   // The navigation is redrawn immediately, and the data follows when it has loaded.
   void refresh();

@@ -1,6 +1,7 @@
 import type { ListedJobDto } from '@orchd/api';
 import { escapeControls, isCleaningUp } from '@orchd/api/display';
 import { html as litHtml, nothing, render, type TemplateResult } from 'lit-html';
+import { keyed } from 'lit-html/directives/keyed.js';
 import { mayOperate } from '../data/api.js';
 import { dateTime, fromNow } from './format.js';
 import { STATES, WAIT_LABELS, type State } from './states.js';
@@ -128,9 +129,13 @@ export function toast(text: string | null, action?: ToastAction, stays = false):
     clear();
     action?.run?.();
   };
+  // A focused "Undo" must not be reused for another message. A message that stays reports progress, so its button keeps the focus.
+  const offer = action
+    ? keyed(stays ? action.label : action, html`<button type="button" @click=${onClick}>${action.label}</button>`)
+    : nothing;
   render(
     html`<p>${text}</p>
-      ${action ? html`<button type="button" @click=${onClick}>${action.label}</button>` : nothing}`,
+      ${offer}`,
     container,
   );
   if (!stays) timer = window.setTimeout(clear, SHOWN_MS);

@@ -1,12 +1,13 @@
 import type { FailingGroupDto, GroupListDto, GroupStatusDto } from '@orchd/api';
 import { maskText } from '@orchd/api/display';
 import { repeat } from 'lit-html/directives/repeat.js';
-import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead, toast } from '../components/elements.js';
+import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { clock, count, dateTime, duration } from '../components/format.js';
 import { linkTo } from '../data/address.js';
-import { call, pathOf } from '../data/api.js';
+import { pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
+import { setPaused } from './pausing.js';
 import { pauseMark, rateLimitNote } from './queues.js';
 
 const HOLDS = { rate: 'At its rate', rate_limited: 'Rate limited (429)', paused: 'Paused' } as const;
@@ -61,7 +62,7 @@ function groupTable(queue: string, { groups: listed, partial }: GroupListDto, no
     const { key, waiting, oldest_at: oldest, hold } = group;
     const name = maskText(key);
     const action = (label: string, paused: boolean) =>
-      actionButton(html`${label}${screenReaderText(` ${name}`)}`, () => setPaused(queue, key, paused, perform), 'bare');
+      actionButton(html`${label}${screenReaderText(` ${name} in ${queue}`)}`, () => setGroupPaused(queue, group, paused, perform), 'bare');
     return html`<tr>
       <th scope="row" class="wrap">
         <b><bdi>${name}</bdi></b>
@@ -103,13 +104,25 @@ function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content 
 /** A button that pauses or resumes a failing group. There is none if the group's state is unknown. */
 export function groupButton(queue: string, { key, paused }: FailingGroupDto, isMain: boolean, perform: Perform): Content {
   if (paused === undefined) return nothing;
-  const label = html`<bdi>${paused ? 'Resume' : 'Pause'} ${maskText(key)}</bdi>`;
-  return actionButton(label, () => setPaused(queue, key, !paused, perform), isMain && !paused ? 'main' : '');
+  const label = html`<bdi>${paused ? 'Resume' : 'Pause'} ${maskText(key)}</bdi>${screenReaderText(` in ${queue}`)}`;
+  return actionButton(label, () => setGroupPaused(queue, { key }, !paused, perform), isMain && !paused ? 'main' : '');
 }
 
-function setPaused(queue: string, key: string, paused: boolean, perform: Perform): void {
-  perform(async () => {
-    await call('POST', `${pathOf('queues', queue)}/groups/${paused ? 'pause' : 'resume'}`, { key });
-    toast(paused ? `Paused ${maskText(key)}. Jobs that already have a slot will still run.` : `Resumed ${maskText(key)}`);
-  });
+/** @param hold is undefined if the page does not know how long the group is held */
+function setGroupPaused(
+  queue: string,
+  { key, hold }: Pick<GroupStatusDto, 'key'> & Partial<GroupStatusDto>,
+  paused: boolean,
+  perform: Perform,
+): void {
+  const target = {
+    name: maskText(key),
+    path: `${pathOf('queues', queue)}/groups`,
+    query: { key },
+    note: 'Jobs that already have a slot will still run.',
+    until: paused ? undefined : (hold?.until ?? undefined),
+    // Undoing a pause would also lift a hold that the group had before.
+    canUndo: paused ? hold === null : hold !== undefined,
+  };
+  setPaused(target, paused, perform);
 }

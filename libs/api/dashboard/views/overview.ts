@@ -27,13 +27,14 @@ import {
   type Problem,
 } from '@orchd/api/problems';
 import { newJobButton } from './new-job.js';
-import { queueTable, setPaused } from './queues.js';
+import { queueTable } from './queues.js';
 import { whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
 import { count, errorSummary, firstLine, duration } from '../components/format.js';
 
 export interface OverviewActions {
   readonly perform: Perform;
+  readonly setPaused: (queue: string, paused: boolean) => void;
   readonly retry: (group: ErrorGroupDto) => void;
   readonly runNow: (list: Address) => void;
   readonly selectPeriod: (period: number | null) => void;
@@ -152,9 +153,9 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
 }
 
 /** Only pausing is highlighted, because resuming is unsafe until the cause is fixed. */
-function pauseOrResume(queue: string, isPaused: boolean, isMain: boolean, { perform }: OverviewActions): Content {
-  if (isPaused) return actionButton(html`<bdi>Resume ${queue}</bdi>`, () => setPaused(queue, false, perform));
-  return actionButton(html`${icon('paused')}<bdi>Pause ${queue}</bdi>`, () => setPaused(queue, true, perform), isMain ? 'main' : '');
+function pauseOrResume(queue: string, isPaused: boolean, isMain: boolean, { setPaused }: OverviewActions): Content {
+  if (isPaused) return actionButton(html`<bdi>Resume ${queue}</bdi>`, () => setPaused(queue, false));
+  return actionButton(html`${icon('paused')}<bdi>Pause ${queue}</bdi>`, () => setPaused(queue, true), isMain ? 'main' : '');
 }
 
 /** Shows the count of each state in life-cycle order, linked to its jobs. */

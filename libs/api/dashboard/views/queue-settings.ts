@@ -20,7 +20,7 @@ import { invalidField, openForm } from '../components/form.js';
 import { count, dateTime } from '../components/format.js';
 import { shownCount, STATES, type State } from '../components/states.js';
 import type { PageData } from '../data/page-data.js';
-import { pauseMark, queueRates, setPaused } from './queues.js';
+import { pauseMark, queueRates, setQueuePaused } from './queues.js';
 
 type Setting = keyof OwnSettingsDto;
 
@@ -71,7 +71,7 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
         <a class="b bare" href=${linkTo({ view: 'groups', queue })}>Groups${screenReaderText(` in ${queue}`)}</a>
         ${settings.override ? named('Reset', () => reset(settings, perform)) : nothing}
         ${all ? named('Edit…', () => edit(settings)) : nothing}
-        ${counts?.paused ? actionButton(html`Resume${screenReaderText(` ${queue}`)}`, () => setPaused(queue, false, perform), 'bare') : named('Pause…', () => pauseFor(queue))}
+        ${counts?.paused ? actionButton(html`Resume${screenReaderText(` ${queue}`)}`, () => setQueuePaused(counts, false, perform), 'bare') : named('Pause…', () => pauseFor(queue))}
       </td>
     </tr>
     ${warning ? warningRow(5, `${warning.title}. ${warning.text}`) : nothing}

@@ -6,29 +6,28 @@ import {
   nothing,
   pauseButton,
   tableHead,
-  toast,
   type Content,
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
 import { linkTo } from '../data/address.js';
-import { call, pathOf } from '../data/api.js';
+import { pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
 import { LATE_MS, strandedNote, waitingSince } from '@orchd/api/problems';
 import { shownCount, STATE_NAMES, type State } from '../components/states.js';
 import { count, duration, roughly } from '../components/format.js';
+import { setPaused } from './pausing.js';
 
 /** A longer table would push the rest of the page out of sight, so only paused queues and the busiest ones are shown. */
 const MAX_QUEUES = 30;
 
-export function setPaused(queue: string, paused: boolean, perform: Perform): void {
-  perform(async () => {
-    await call('POST', `${pathOf('queues', queue)}/${paused ? 'pause' : 'resume'}`);
-    toast(paused ? `Paused ${queue}. Running jobs will finish.` : `Resumed ${queue}`, {
-      label: 'Undo',
-      run: () => setPaused(queue, !paused, perform),
-    });
-  });
+export function setQueuePaused(
+  { queue, paused_until: pausedUntil }: Pick<QueueDto, 'queue' | 'paused_until'>,
+  paused: boolean,
+  perform: Perform,
+): void {
+  const until = paused ? undefined : pausedUntil;
+  setPaused({ name: queue, path: pathOf('queues', queue), note: 'Running jobs will finish.', until, canUndo: true }, paused, perform);
 }
 
 export function pauseMark(queue: QueueDto | undefined, now: number): Content {
@@ -106,7 +105,7 @@ function rows(counts: QueueDto, data: PageData, perform: Perform): TemplateResul
       <td class="n x2">${number('active')}</td>
       <td class="n x2">${number('delayed')}</td>
       <td class="n"><span class=${isDying ? 'st dead' : ''}>${number('dead')}</span></td>
-      <td class="act">${pauseButton(queue, paused, (_, pause) => setPaused(queue, pause, perform))}</td>
+      <td class="act">${pauseButton(queue, paused, (_, pause) => setQueuePaused(counts, pause, perform))}</td>
     </tr>
     <tr class="note">
       <td colspan="7">

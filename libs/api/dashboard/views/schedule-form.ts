@@ -1,7 +1,8 @@
 import type { NextRunsDto, ScheduleDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/display';
 import { button, html, nothing, render, toast, type Content, type TemplateResult } from '../components/elements.js';
-import { ApiError, call, pathOf } from '../data/api.js';
+import { holdButton } from '../components/press.js';
+import { ApiError, call, failureText, pathOf } from '../data/api.js';
 import { draftOf, payloadText, problemsOf, requestOf, timingOf, type Draft } from '../data/schedule-draft.js';
 import { dateTime } from '../components/format.js';
 import { dialogElement, showDialog } from '../components/dialog.js';
@@ -110,13 +111,11 @@ class ScheduleForm {
     this.#problems = {};
     this.#error = nothing;
     try {
-      await work(pathOf('schedules', this.#draft.name));
+      await holdButton(() => work(pathOf('schedules', this.#draft.name)));
     } catch (error) {
-      if (!(error instanceof ApiError)) this.#error = 'orchd is not responding. It is safe to try again.';
+      if (!(error instanceof ApiError)) this.#error = failureText(error);
       else if (Object.keys(problemsOf(error)).some((name) => name in this.#draft)) this.#problems = problemsOf(error);
-      else
-        this.#error = html`Nothing was changed: ${error.message}.
-        ${error.code === 'conflict' ? button('Load the current version', this.#reload) : nothing}`;
+      else this.#error = html`${error.message} ${error.code === 'conflict' ? button('Load the current version', this.#reload) : nothing}`;
     }
     this.#draw();
     this.#dialog.querySelector<HTMLElement>('[aria-invalid=true]')?.focus();

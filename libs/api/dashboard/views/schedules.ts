@@ -1,6 +1,7 @@
 import type { AcceptedJobDto, ListedScheduleDto as Schedule, ScheduleDto, ScheduleRunDto } from '@orchd/api';
+import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo } from '../data/address.js';
-import { call, pathOf } from '../data/api.js';
+import { call, newIdempotencyKey, pathOf } from '../data/api.js';
 import {
   actionButton,
   html,
@@ -59,7 +60,11 @@ function headline(all: readonly Schedule[], now: number): string {
 function table(shown: readonly Schedule[], data: PageData, perform: Perform): TemplateResult {
   return html`<table class="stack plans" aria-label="Schedules">
     ${tableHead({ Schedule: 'lead', When: 'rule', Queue: 'queue', 'Recent runs': 'runs', 'Next run': 'n when' }, 'Actions')}
-    ${shown.map((schedule) => rows(schedule, data, perform))}
+    ${repeat(
+      shown,
+      ({ name }) => name,
+      (schedule) => rows(schedule, data, perform),
+    )}
   </table>`;
 }
 
@@ -111,7 +116,7 @@ function nextRun(schedule: Schedule, now: number): Content {
 function actions({ name, source, type, paused }: Schedule, perform: Perform): TemplateResult {
   const path = pathOf('schedules', name);
   const run = async () => {
-    const { id } = await call<AcceptedJobDto>('POST', `${path}/run`);
+    const { id } = await call<AcceptedJobDto>('POST', `${path}/run`, {}, undefined, newIdempotencyKey());
     toast(`Enqueued a job for ${name}`, { label: 'Show', run: () => (location.hash = linkTo({ view: 'jobs', type, job: id })) });
   };
   const setPaused = (_: string, pause: boolean) =>
