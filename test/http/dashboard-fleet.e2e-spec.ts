@@ -65,6 +65,24 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await row.getByText(/Paused, \d+\smin left/).waitFor();
   });
 
+  it("does not erase a colleague's queue settings with an older form, or with Undo", async () => {
+    const service = await orchd.start();
+    const { page } = await open(`${service.url}/dashboard#/queues`);
+    const put = (json: object) => service.call('PUT', '/queue-settings/default', { json });
+    await page.click('text=Edit…');
+    await put({ max_active: 7 });
+    await page.fill('[name=workers]', '4');
+    await page.click('text=Save settings');
+    await page.locator('dialog [role=alert]', { hasText: 'were changed since you read them' }).waitFor();
+    await page.click('dialog >> text=Close');
+    await page.getByRole('button', { name: 'Reset' }).click();
+    await page.locator('text=Undo').waitFor();
+    await put({ max_active: 8 });
+    await page.click('text=Undo');
+    await page.locator('#say', { hasText: 'were changed since you read them' }).waitFor();
+    expect((await get<QueueSettingsListDto>(service, '/queue-settings')).queues[0]!.override).toEqual({ max_active: 8 });
+  });
+
   it("finds an order, deletes one customer's jobs on the server, and records who did it", async () => {
     const service = await orchd.start({ flags: ['--role', 'api'] });
     const mail = (order: number) => ({

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import type { ActivityDto, JobDto, ProcessDto, ProcessListDto } from 'orchd/api';
+import type { ActivityDto, JobDto, ProcessDto, ProcessListDto, QueueSettingsListDto } from 'orchd/api';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
@@ -22,6 +22,29 @@ function itShowsAndDirectsTheFleet(storage: string, flagsFor: (dataDir: string) 
     const dataDir = orchd.folder();
     return (...flags) => orchd.start({ storage, dataDir, flags: [...flagsFor(dataDir), '--lease-ms', '2000', ...flags] });
   }
+
+  it('loses no change of queue settings that two services receive at the same time', async () => {
+    const start = starter();
+    const services = await Promise.all([start('--role', 'api'), start('--role', 'api')]);
+    const [first, second] = services;
+    const path = '/queue-settings/contested';
+    const read = async () =>
+      (await second.call<QueueSettingsListDto>('GET', '/queue-settings')).body.queues.find(({ queue }) => queue === 'contested');
+    for (let round = 0; round < 10; round++) {
+      const version = (await read())?.version ?? 0;
+      const put = (i: number) => services[i]!.call('PUT', path, { json: { workers: 2 * round + i, if_version: version } });
+      const statuses = (await Promise.all([put(0), put(1)])).map(({ status }) => status);
+      expect([...statuses].sort()).toEqual([200, 409]);
+      expect((await put(statuses.indexOf(200))).status).toBe(200);
+      expect((await first.call('DELETE', `${path}?if_version=${version}`)).status).toBe(409);
+      expect((await read())?.override).toEqual({ workers: 2 * round + statuses.indexOf(200) });
+    }
+    const set = (api: ServiceProcess, ...flags: string[]) => cli(api, 'queue-settings', 'set', 'contested', ...flags);
+    await Promise.all([set(first, '--rate', '5/1s'), set(second, '--max-active', '3'), set(second, '--workers', '40')]);
+    expect((await read())?.override).toEqual({ workers: 40, rate: { jobs: 5, per_ms: 1000 }, max_active: 3 });
+    expect(await cli(first, 'queue-settings', 'reset', 'contested')).toMatch(/^0: /);
+    expect(await read()).toBeUndefined();
+  });
 
   it(
     'reports killed and frozen workers through the API process, and keeps their figures and the overrides',

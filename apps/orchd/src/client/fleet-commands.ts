@@ -6,10 +6,12 @@ import { warn } from '../cli/output.js';
 import { plain } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { processTable, settingsTable, settingsWarnings } from './fleet-text.js';
-import { pathOf } from './service-client.js';
+import { pathOf, unless, type ServiceClient } from './service-client.js';
 import { addFlags, duration, positiveNumber, requestFields, wholeNumber, type RequestFlags } from './values.js';
 
 const NONE = 'none';
+/** How often `set` merges its flags while other operators keep changing the same queue. */
+const MAX_MERGES = 5;
 
 const OVERRIDE_FLAGS: RequestFlags<QueueOverrideDto> = {
   workers: ['--workers <n>', 'jobs that each process runs at a time; 0 starts none', wholeNumber],
@@ -60,16 +62,26 @@ async function listSettings({ service, answer }: ClientContext): Promise<void> {
 async function override({ service, answer, flags }: ClientContext, queue: string): Promise<void> {
   const fields = requestFields(OVERRIDE_FLAGS, flags);
   if (Object.keys(fields).length === 0) throw new UsageError('specify at least one of --workers, --rate and --max-active');
-  const { queues } = await service.get<QueueSettingsListDto>('/queue-settings');
-  const current = queues.find((each) => each.queue === queue)?.override;
-  const settings = await service.put<QueueSettingsDto>(pathOf('queue-settings', queue), { ...current, ...fields });
+  const merge = async (): Promise<QueueSettingsDto> => {
+    const current = await currentSettings(service, queue);
+    return service.put(pathOf('queue-settings', queue), { ...current.override, ...fields, if_version: current.version });
+  };
+  let merged: QueueSettingsDto | undefined;
+  for (let tries = 1; merged === undefined; tries++) merged = await unless(tries < MAX_MERGES ? [409] : [], merge());
+  const settings = merged;
   answer(settings, () => settingsTable([settings]));
   settingsWarnings([settings]).forEach((warning) => warn(warning));
 }
 
 async function reset({ service, answer }: ClientContext, queue: string): Promise<void> {
-  const settings = await service.delete<QueueSettingsDto>(pathOf('queue-settings', queue));
+  const { version } = await currentSettings(service, queue);
+  const settings = await service.delete<QueueSettingsDto>(pathOf('queue-settings', queue), { if_version: version });
   answer(settings, () => `${plain(settings.queue)} uses the settings from code.\n`);
+}
+
+async function currentSettings(service: ServiceClient, queue: string): Promise<Pick<QueueSettingsDto, 'override' | 'version'>> {
+  const { queues } = await service.get<QueueSettingsListDto>('/queue-settings');
+  return queues.find((each) => each.queue === queue) ?? { override: null, version: 0 };
 }
 
 function rate(value: string, flag: string): QueueOverrideDto['rate'] {

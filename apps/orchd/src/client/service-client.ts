@@ -79,8 +79,8 @@ export class ServiceClient {
     return (await this.request<T>('PUT', path, {}, body)).body;
   }
 
-  async delete<T>(path: string): Promise<T> {
-    return (await this.request<T>('DELETE', path, {})).body;
+  async delete<T>(path: string, query: Query = {}): Promise<T> {
+    return (await this.request<T>('DELETE', path, query)).body;
   }
 
   async request<T>(method: string, path: string, query: Query, body?: unknown, key?: string): Promise<{ status: number; body: T }> {

@@ -56,7 +56,7 @@ export function queueSettings(data: PageData, perform: Perform): TemplateResult 
 function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
   const { queues, settings: all, now } = data;
   const counts = queues.find((one) => one.queue === queue);
-  const settings = all?.find((one) => one.queue === queue) ?? { queue, override: null, from_code: [], disagreements: [] };
+  const settings = all?.find((one) => one.queue === queue) ?? { queue, override: null, version: 0, from_code: [], disagreements: [] };
   const warning = disagreement(settings);
   const named = (label: string, work: () => Promise<void>) =>
     actionButton(html`${label}${screenReaderText(` ${queue}`)}`, () => perform(work), 'bare');
@@ -110,7 +110,7 @@ export function settingText(value: number | RateDto | null): string {
 }
 
 function edit(settings: QueueSettingsDto): Promise<void> {
-  const { queue, override } = settings;
+  const { queue, override, version } = settings;
   const field = (name: Setting, hint: string) => {
     const value = override?.[name];
     const placeholder = `In code: ${fromCode(settings, name) ?? 'unknown'}`;
@@ -127,19 +127,22 @@ function edit(settings: QueueSettingsDto): Promise<void> {
     submitLabel: 'Save settings',
     async submit(values) {
       const isEmpty = Object.values(values).every((value) => value === '');
-      await (isEmpty
-        ? call('DELETE', pathOf('queue-settings', queue))
-        : call('PUT', pathOf('queue-settings', queue), {}, parseOverride(values)));
+      await store(queue, isEmpty ? null : parseOverride(values), version);
       toast(`Saved the settings of ${queue}`);
     },
   });
 }
 
-async function reset({ queue, override }: QueueSettingsDto, perform: Perform): Promise<void> {
-  await call('DELETE', pathOf('queue-settings', queue));
+function store(queue: string, override: QueueOverrideDto | null, version: number): Promise<unknown> {
+  const path = pathOf('queue-settings', queue);
+  return override ? call('PUT', path, {}, { ...override, if_version: version }) : call('DELETE', path, { if_version: version });
+}
+
+async function reset({ queue, override, version }: QueueSettingsDto, perform: Perform): Promise<void> {
+  await store(queue, null, version);
   toast(`${queue} uses the settings from code again`, {
     label: 'Undo',
-    run: () => perform(() => call('PUT', pathOf('queue-settings', queue), {}, override!)),
+    run: () => perform(() => store(queue, override, 0)),
   });
 }
 

@@ -23,10 +23,11 @@ export function toProcessDto(process: FleetProcess): ProcessDto {
   };
 }
 
-export function toQueueSettingsDto({ queue, override, fromCode, disagreements }: QueueSettings): QueueSettingsDto {
+export function toQueueSettingsDto({ queue, override, version, fromCode, disagreements }: QueueSettings): QueueSettingsDto {
   return {
     queue,
     override: override && { workers: override.workers, rate: override.rate && toRateDto(override.rate), max_active: override.maxActive },
+    version,
     from_code: fromCode.map((own) => ({ ...toOwnSettingsDto(own), processes: own.processes })),
     disagreements: disagreements.map((limit) => (limit === 'rate' ? limit : 'max_active')),
   };

@@ -2,15 +2,16 @@ import { Delete, Get, Post, Put, Req } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from '../http/api-controller.js';
 import { toProcessDto, toQueueOverride, toQueueSettingsDto } from './fleet-conversions.js';
-import { QueueOverrideDto } from './fleet.dto.js';
+import { QueueOverrideRequestDto, ResetQueueQueryDto } from './fleet.dto.js';
 import type { ProcessIdDto, ProcessListDto, QueueSettingsDto, QueueSettingsListDto } from './fleet.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';
 import { Operation } from '../http/operation.js';
-import { readBody } from '../validation/dto-check.js';
+import { readBody, readQuery } from '../validation/dto-check.js';
 
 const NO_PROCESS = 'There is no such process.';
 const UNREADABLE = 'The service cannot decrypt the heartbeat of the process.';
+const CHANGED = 'The settings no longer have the version `if_version`.';
 
 @ApiController('', { tag: 'Fleet' })
 export class FleetController {
@@ -62,24 +63,29 @@ export class FleetController {
 
   /** Override the settings of a queue in all processes. The body replaces an earlier override as a whole. */
   @Put('queue-settings/:queue')
-  @Operation({ id: 'overrideQueueSettings', body: QueueOverrideDto, responses: { 200: 'The override is stored, and survives restarts.' } })
+  @Operation({
+    id: 'overrideQueueSettings',
+    body: QueueOverrideRequestDto,
+    responses: { 200: 'The override is stored, and survives restarts.', 409: CHANGED },
+  })
   async override(@Req() http: HttpRequest<'queue'>): Promise<QueueSettingsDto> {
-    const body = readBody(QueueOverrideDto, http);
+    const { if_version: ifVersion, ...body } = readBody(QueueOverrideRequestDto, http);
     if (Object.keys(body).length === 0) throw invalidField('body', 'must set workers, rate or max_active');
-    await this.queue.fleet.overrideQueue(http.params.queue, toQueueOverride(body));
+    await this.queue.fleet.overrideQueue(http.params.queue, toQueueOverride(body), { ifVersion });
     return this.#settingsOf(http.params.queue);
   }
 
   /** Remove the override of a queue, so that each process uses its own settings again. */
   @Delete('queue-settings/:queue')
-  @Operation({ id: 'resetQueueSettings', responses: { 200: 'The queue has no override.' } })
-  async reset(@Req() { params: { queue } }: HttpRequest<'queue'>): Promise<QueueSettingsDto> {
-    await this.queue.fleet.resetQueue(queue);
-    return this.#settingsOf(queue);
+  @Operation({ id: 'resetQueueSettings', query: ResetQueueQueryDto, responses: { 200: 'The queue has no override.', 409: CHANGED } })
+  async reset(@Req() http: HttpRequest<'queue'>): Promise<QueueSettingsDto> {
+    const { if_version: ifVersion } = readQuery(ResetQueueQueryDto, http);
+    await this.queue.fleet.resetQueue(http.params.queue, { ifVersion });
+    return this.#settingsOf(http.params.queue);
   }
 
   async #settingsOf(queue: string): Promise<QueueSettingsDto> {
     const settings = (await this.queue.fleet.queueSettings()).find((each) => each.queue === queue);
-    return toQueueSettingsDto(settings ?? { queue, override: null, fromCode: [], disagreements: [] });
+    return toQueueSettingsDto(settings ?? { queue, override: null, version: 0, fromCode: [], disagreements: [] });
   }
 }

@@ -37,6 +37,20 @@ export class QueueOverrideDto {
   readonly max_active?: number | null;
 }
 
+/** An override, with the version that it replaces. */
+export class QueueOverrideRequestDto extends QueueOverrideDto {
+  /** The request fails with 409 unless the settings still have this version, or already have these values. */
+  @IsInteger(0)
+  readonly if_version?: number;
+}
+
+/** The query parameters of `DELETE /queue-settings/:queue`. */
+export class ResetQueueQueryDto {
+  /** The request fails with 409 if the queue has an override with another version. */
+  @IsInteger(0)
+  readonly if_version?: number;
+}
+
 /** The settings of a queue in the code or configuration of a process. */
 export interface OwnSettingsDto {
   readonly workers: number;
@@ -68,6 +82,8 @@ export interface QueueSettingsDto {
   readonly queue: string;
   /** What an operator has set for all processes, or null. */
   readonly override: QueueOverrideDto | null;
+  /** The value to pass as `if_version`. It is 0 if there is no override. Versions have no order. */
+  readonly version: number;
   /** Each distinct combination of settings from code. */
   readonly from_code: readonly SharedSettingsDto[];
   /** The limits that differ between processes and are not overridden. */

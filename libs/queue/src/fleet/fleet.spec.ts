@@ -253,10 +253,32 @@ describe('queue settings', () => {
       { workers: 4, rate, processes: ['a', 'b'] },
       { workers: 4, maxActive: 2, processes: ['c'] },
     ];
-    expect(await api.fleet.queueSettings()).toEqual([{ queue: 'mail', override: null, fromCode, disagreements: ['rate', 'maxActive'] }]);
+    expect(await api.fleet.queueSettings()).toEqual([
+      { queue: 'mail', override: null, version: 0, fromCode, disagreements: ['rate', 'maxActive'] },
+    ]);
     await api.fleet.overrideQueue('mail', { rate: null });
     await pass(5);
-    expect(await api.fleet.queueSettings()).toEqual([{ queue: 'mail', override: { rate: null }, fromCode, disagreements: ['maxActive'] }]);
+    expect(await api.fleet.queueSettings()).toEqual([
+      { queue: 'mail', override: { rate: null }, version: expect.any(Number), fromCode, disagreements: ['maxActive'] },
+    ]);
+  });
+
+  it('reject a change or a reset with an old version, but accept a repeat of the stored value', async () => {
+    const { fleet } = api;
+    await fleet.overrideQueue('mail-eu', { workers: 9 });
+    await fleet.overrideQueue('mail', { workers: 1, maxActive: 2 }, { ifVersion: 0 });
+    await fleet.overrideQueue('mail', { maxActive: 2, workers: 1 }, { ifVersion: 0 });
+    await expect(fleet.overrideQueue('mail', { workers: 4 }, { ifVersion: 0 })).rejects.toMatchObject({ code: 'conflict' });
+    await expect(fleet.resetQueue('mail', { ifVersion: 0 })).rejects.toMatchObject({ code: 'conflict' });
+    const [mail] = await fleet.queueSettings();
+    expect(mail!.override).toEqual({ workers: 1, maxActive: 2 });
+    for (let i = 0; i < 2; i++) await fleet.resetQueue('mail', { ifVersion: mail!.version });
+    expect(await fleet.queueSettings()).toMatchObject([{ queue: 'mail-eu' }]);
+  });
+
+  it('accept only one of two concurrent changes of the same version', async () => {
+    const changes = [1, 2].map((workers) => api.fleet.overrideQueue('mail', { workers }, { ifVersion: 0 }));
+    expect((await Promise.allSettled(changes)).map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
   });
 
   it.each([

@@ -1,16 +1,17 @@
 import { OrchdError, type Clock, type StorageAdapter } from '@orchd/storage/core';
-import { requireCapability } from '@orchd/storage/internal';
+import { checkInteger, checkOptionNames, requireCapability } from '@orchd/storage/internal';
 import { rejectTransactions } from '../mistakes/reject-transactions.js';
+import type { VersionOption } from '../schedule/schedules.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/served-queues.js';
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
 import type { DroppedJobs } from './dropped-jobs.js';
 import type { Endings, RecentEndings } from './endings.js';
 import type { RecentDepartures } from './rates.js';
-import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
+import { checkOverride, overrideVersion, readOrders, readOverrides, storeOverride, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
 import type { RecentRuns } from './recent-runs.js';
-import { KINDS, ORDERS_CHANNEL, recordName } from './records.js';
+import { KINDS, ORDERS_CHANNEL, recordName, type ParsedRecord } from './records.js';
 import type { UsualRuns } from './usual-runs.js';
 
 /** An order outlives the entry of a missing process, so that a frozen process still finds it when it continues. */
@@ -71,17 +72,20 @@ export class Fleet {
 
   /**
    * Replaces settings of a queue in all processes that serve it, also across restarts. `workers` applies to each process, and can be 0. The
-   * call replaces an earlier override as a whole. Rejects with `invalid_argument`.
+   * call replaces an earlier override as a whole, so pass the `version` that you have read as `ifVersion`. Repeating the stored
+   * override is always accepted. Rejects with `invalid_argument` or `conflict`.
    */
-  async overrideQueue(queue: string, override: QueueOverride): Promise<void> {
+  async overrideQueue(queue: string, override: QueueOverride, options: VersionOption = {}): Promise<void> {
+    checkOptionNames('overrideQueue', options, ['ifVersion']);
     checkOverride(override);
     if (typeof override.maxActive === 'number') requireCapability(this.#storage.capabilities, 'groups', 'maxActive');
-    await this.#storeOverride(queue, JSON.stringify(override));
+    await this.#storeOverride(queue, JSON.stringify(override), options);
   }
 
-  /** Removes the override of a queue, so that each process uses its own settings again. */
-  resetQueue(queue: string): Promise<void> {
-    return this.#storeOverride(queue, null);
+  /** Removes the override of a queue, so that each process uses its own settings again. Rejects like {@link overrideQueue}. */
+  async resetQueue(queue: string, options: VersionOption = {}): Promise<void> {
+    checkOptionNames('resetQueue', options, ['ifVersion']);
+    await this.#storeOverride(queue, null, options);
   }
 
   /** Resolves with the figures of the last hour, day or week for one queue, or for all queues combined. They are at most 10 seconds old. */
@@ -140,10 +144,11 @@ export class Fleet {
     await this.#announce();
   }
 
-  async #storeOverride(queue: string, text: string | null): Promise<void> {
+  async #storeOverride(queue: string, text: string | null, { ifVersion }: VersionOption): Promise<void> {
     checkQueueName('queue', queue);
+    if (ifVersion !== undefined) checkInteger('ifVersion', ifVersion, 0);
     requireCapability(this.#storage.capabilities, 'records', 'queue');
-    await this.#storage.changeRecord({ kind: KINDS.settings, name: queue, text, durable: true });
+    await storeOverride(this.#storage, queue, text, ifVersion);
     await this.#announce();
   }
 
@@ -170,6 +175,8 @@ export interface QueueSettings {
   readonly queue: string;
   /** What an operator has set for all processes, or null. */
   readonly override: QueueOverride | null;
+  /** Identifies the override, for `ifVersion`. It is 0 if there is none. Versions have no order. */
+  readonly version: number;
   /** One entry for each distinct combination of settings. It is empty if no process serves the queue. */
   readonly fromCode: readonly OwnSettings[];
   /** The limits that differ between processes and are not overridden. Each process applies its own value, so neither value holds. */
@@ -177,7 +184,8 @@ export interface QueueSettings {
 }
 
 /** Lists the queues that a process serves or an operator has overridden, sorted by name. Missing processes are ignored. */
-function compareSettings(processes: readonly FleetProcess[], overrides: ReadonlyMap<string, QueueOverride>): QueueSettings[] {
+function compareSettings(processes: readonly FleetProcess[], records: readonly ParsedRecord<QueueOverride>[]): QueueSettings[] {
+  const overrides = new Map(records.map((record) => [record.name, record]));
   const variants = new Map<string, Map<string, OwnSettings>>(Array.from(overrides.keys(), (queue) => [queue, new Map()]));
   for (const { id, queues } of processes.filter(({ state }) => state !== 'missing')) {
     for (const [queue, own] of Object.entries(queues)) {
@@ -187,12 +195,12 @@ function compareSettings(processes: readonly FleetProcess[], overrides: Readonly
     }
   }
   return [...variants.keys()].sort().map((queue) => {
-    const override = overrides.get(queue) ?? null;
+    const { value: override = null, text = null } = overrides.get(queue) ?? {};
     const fromCode = [...variants.get(queue)!.values()];
     const disagreements = (['rate', 'maxActive'] as const).filter(
       (limit) => override?.[limit] === undefined && new Set(fromCode.map((own) => limitText(own, limit))).size > 1,
     );
-    return { queue, override, fromCode, disagreements };
+    return { queue, override, version: overrideVersion(text), fromCode, disagreements };
   });
 }
 

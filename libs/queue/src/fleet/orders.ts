@@ -1,9 +1,11 @@
 // What operators have ordered at run time: other settings for a queue, or that a process stops claiming.
-import { InvalidArgumentError, LIMITS, type StorageAdapter } from '@orchd/storage/core';
+import { createHash } from 'node:crypto';
+import { InvalidArgumentError, LIMITS, OrchdError, type StorageAdapter } from '@orchd/storage/core';
 import { checkInteger, checkObject, refuseUnknownOptions } from '@orchd/storage/internal';
+import { canonicalJson } from '../job/job-request.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import { checkLimits, type QueueOverride } from '../worker-pool/served-queues.js';
-import { KINDS, ORDERS_CHANNEL, PEER_JOINED, readRecords } from './records.js';
+import { KINDS, ORDERS_CHANNEL, parseObject, PEER_JOINED, readRecords, type ParsedRecord } from './records.js';
 
 /** A broadcast announces every change, so the poll only covers lost messages. */
 const POLL_MS = { withBroadcasts: 30_000, without: 5000 } as const;
@@ -23,12 +25,37 @@ export interface Orders {
 
 export async function readOrders(storage: StorageAdapter): Promise<Orders> {
   const [queues, orders] = await Promise.all([readOverrides(storage), readRecords<ProcessOrder>(storage, KINDS.orders)]);
-  return { queues, processes: new Map(orders.map(({ value }) => [value.id, value])) };
+  return {
+    queues: new Map(queues.map(({ name, value }) => [name, value])),
+    processes: new Map(orders.map(({ value }) => [value.id, value])),
+  };
 }
 
-export async function readOverrides(storage: StorageAdapter): Promise<Map<string, QueueOverride>> {
-  const records = await readRecords<QueueOverride>(storage, KINDS.settings);
-  return new Map(records.map(({ name, value }) => [name, value]));
+export function readOverrides(storage: StorageAdapter): Promise<ParsedRecord<QueueOverride>[]> {
+  return readRecords(storage, KINDS.settings);
+}
+
+/** The version is a digest of the stored text, because the stored format has no counter. It is 0 if there is no override. */
+export function overrideVersion(text: string | null): number {
+  return text === null || parseObject(text) === null ? 0 : createHash('sha256').update(text).digest().readUIntBE(0, 6) + 1;
+}
+
+/** Stores an override, or deletes it if `text` is null. Rejects with `conflict` if another value with another version is stored. */
+export async function storeOverride(storage: StorageAdapter, queue: string, text: string | null, ifVersion?: number): Promise<void> {
+  const change = { kind: KINDS.settings, name: queue, text, durable: true };
+  const read = async (): Promise<string | null> => {
+    const [first] = await storage.listRecords(KINDS.settings, { prefix: queue, limit: 1 });
+    return first?.name === queue ? first.text : null;
+  };
+  if (ifVersion === undefined) {
+    await storage.changeRecord(change);
+    return;
+  }
+  const expected = await read();
+  if (overrideVersion(expected) === ifVersion && (await storage.changeRecord({ ...change, expected }))) return;
+  // A request that is repeated after a lost response finds its own value.
+  const [stored, wanted] = [await read(), text].map((each) => canonicalJson(each && parseObject(each)));
+  if (stored !== wanted) throw new OrchdError('conflict', `the settings of the queue ${queue} were changed since you read them`);
 }
 
 /** Throws `invalid_argument` for an invalid or unknown field, and for an override without any. */

@@ -57,7 +57,7 @@ export function processIdOf(name: string): string {
   }
 }
 
-function parseObject(text: string): object | null {
+export function parseObject(text: string): object | null {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' ? value : null;

@@ -38,7 +38,7 @@ import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
 
 /** Guards a change against concurrent edits. */
 export interface VersionOption {
-  /** The call rejects with `conflict` unless the schedule still has this version. Pass 0 to require that it does not exist. */
+  /** The call rejects with `conflict` unless the schedule or override still has this version. Pass 0 to require that it does not exist. */
   readonly ifVersion?: number;
 }
 
