@@ -8,7 +8,7 @@ import { groups } from './views/groups.js';
 import { jobList, keepRows, type ListActions, type Rows, type Selection } from './views/job-list.js';
 import { jobPanel } from './views/job-panel.js';
 import { linkToMeta } from './data/job-search.js';
-import { banner, overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
+import { banner, incompleteNote, overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
 import { queueSettings } from './views/queue-settings.js';
 import { schedules } from './views/schedules.js';
 import { dropRepeatedPresses, holdButton, keepFocusOnTarget } from './components/press.js';
@@ -69,6 +69,7 @@ async function refresh(): Promise<void> {
     if (mine !== latest) return;
     denial = error instanceof ApiError && (error.status === 401 || error.status === 403) ? error : null;
     refreshError = describeFailure(error);
+    shown &&= { ...shown, isIncomplete: true };
     draw();
   }
   if (mine !== latest || denial !== null || document.hidden) return;
@@ -82,7 +83,7 @@ function accept(data: PageData): void {
   if (!isSame) selection = NONE;
   if (address.range !== shown?.address.range) period = null;
   // A search only appends rows, so they can be shown as they are found.
-  rows = keepRows(isSame && !shown?.found.isSearching ? rows : null, found);
+  rows = keepRows(isSame && !shown?.found.isSearching ? rows : null, found, address);
   shown = data;
   isListOutdated = false;
   refreshError = null;
@@ -196,9 +197,9 @@ function signOut(): void {
   void refresh();
 }
 
-function page(): TemplateResult | typeof nothing {
+function page(): TemplateResult {
   const content = shown === null ? nothing : view(shown);
-  if (refreshError === null) return content;
+  if (refreshError === null) return html`${shown && incompleteNote(shown, OVERVIEW_ACTIONS)}${content}`;
   const [tone, title, error] = refreshError;
   const text = `${shown === null ? '' : `The data below is ${duration(Date.now() - shown.now)} old. `}This page retries every two seconds.`;
   const retry = button('Try now', () => void refresh());
@@ -231,7 +232,7 @@ function view(data: PageData): TemplateResult {
       const panel = job === null ? nothing : jobPanel(job, data, { perform, copy });
       return html`${job === null ? retryProblems(data, OVERVIEW_ACTIONS) : nothing}
         <div class="split ${job === null ? '' : 'has'}">
-          ${jobList(data, rows ?? keepRows(null, data.found), selection, LIST_ACTIONS)} ${panel}
+          ${jobList(data, rows ?? keepRows(null, data.found, address), selection, LIST_ACTIONS)} ${panel}
         </div>`;
     }
   }

@@ -7,7 +7,7 @@ import { findFailureStart } from './components/charts.js';
 import { groupJobs } from './views/job-actions.js';
 import { parsePayload } from './views/job-repair.js';
 import { keepRows } from './views/job-list.js';
-import { newestFirst, type FetchPage } from './data/job-search.js';
+import { newestFirst, NOTHING_YET, type FetchPage } from './data/job-search.js';
 import { allClear, endingsLine, findProblems, unlistedDeaths, type Facts } from '@orchd/api/problems';
 import { parseOverride, settingText } from './views/queue-settings.js';
 import { fromNow, duration } from './components/format.js';
@@ -73,6 +73,7 @@ const facts = (change: {
   const stats = { workers: { configured: 4, healthy }, storage: { writable }, unserved } as unknown as Facts['stats'];
   return {
     now: NOW,
+    isIncomplete: false,
     overdue: [],
     activity: null,
     groups: new Map(),
@@ -301,10 +302,44 @@ it('marks the minute in which jobs started to die', () => {
 
 it('keeps rows in place: holds back new jobs, updates changed ones and marks missing ones', () => {
   const job = (id: string, state = 'ready') => ({ id, state }) as ListedJobDto;
-  const page = (...jobs: ListedJobDto[]) => ({ jobs, next_cursor: null });
-  const first = keepRows(null, page(job('b'), job('a')));
-  const later = keepRows(first, page(job('d'), job('c'), job('b', 'active')));
+  const page = (...jobs: ListedJobDto[]) => ({ ...NOTHING_YET, jobs });
+  const first = keepRows(null, page(job('b'), job('a')), { view: 'jobs' });
+  const later = keepRows(first, page(job('d'), job('c'), job('b', 'active')), { view: 'jobs' });
   expect(later).toEqual({ jobs: [job('b', 'active'), job('a')], gone: new Set(['a']), newer: 2 });
+});
+
+it.each([
+  ['time of creation', {}, false, 'created_at'],
+  ['time of finishing', { state: 'dead' }, false, 'finished_at'],
+  ['ID, if all jobs share their time', {}, false, null],
+  ['ID', {}, true, null],
+  ['ID, oldest first', { order: 'oldest' }, true, null],
+] as const)('does not mark a row that has moved to the next page of a list sorted by %s', (_, filters, isSortedById, time) => {
+  const address = { view: 'jobs', ...filters } as const;
+  // A list that is sorted by time gets IDs in the opposite order.
+  const idOf = (position: number) => `${time || 'order' in filters ? position : 9 - position}`;
+  const job = (position: number) => ({ id: idOf(position), created_at: 0, ...(time && { [time]: 9 - position }) }) as ListedJobDto;
+  const page = (...positions: number[]) => ({ ...NOTHING_YET, jobs: positions.map(job), next_cursor: 'more', isSortedById });
+  const later = keepRows(keepRows(null, page(4, 5, 6), address), page(2, 3, 5), address);
+  expect(later.gone).toEqual(new Set([idOf(4)]));
+  expect(keepRows(later, page(1, 2, 3), address).gone).toEqual(later.gone);
+});
+
+it('reports a failed request instead of an all-clear, but after a known incident', () => {
+  const titles = (known: Facts) => findProblems({ ...known, isIncomplete: true }).map(({ title }) => title);
+  const dying = facts({ errors: [group({})] });
+  const [incident] = findProblems(dying);
+  expect(titles(facts({}))).toEqual(['Some data could not be loaded']);
+  expect(titles(dying)).toEqual([incident!.title, 'Some data could not be loaded']);
+  expect(titles({ ...dying, stats: null })).toEqual([incident!.title, 'The jobs could not be counted']);
+});
+
+it('reports at once that all processes of a queue are stopped', () => {
+  const worker = (state: string, queue: string) => ({ state, stopped: state === 'draining', queues: [{ queue }] }) as unknown as ProcessDto;
+  const titles = (...processes: ProcessDto[]) => findProblems({ ...facts({}), processes }).map(({ title }) => title);
+  expect(titles(worker('draining', 'mail'))).toEqual(['No listed process is claiming jobs']);
+  expect(titles(worker('draining', 'mail'), worker('alive', 'video'))).toEqual(['No listed process is claiming jobs in mail']);
+  expect(titles(worker('draining', 'mail'), worker('alive', 'mail'))).toEqual([]);
 });
 
 it('reports overdue schedules', () => {

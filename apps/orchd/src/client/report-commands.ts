@@ -7,18 +7,19 @@ import {
   silentProblems,
   findProblems,
   mostParked,
+  Refresh,
   unlistedDeaths,
   type Facts,
   type Problem,
 } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
-import { CommandError } from '../cli/command-error.js';
-import { print, report } from '../cli/output.js';
+import { report } from '../cli/output.js';
 import { age, counted, firstLine, plain, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { fleetSummary, rateTable, typeTable } from './fleet-text.js';
 import { backlogOf, queueTable } from './queue-commands.js';
+import type { ServiceClient } from './service-client.js';
 
 const ERROR_WIDTH = 100;
 
@@ -77,48 +78,63 @@ function errorTable({ errors }: ErrorsDto): string {
 }
 
 const REFRESH_MS = 1000;
+/** The last screen must not stay for long while the storage does not respond. */
+const REFRESH_TIMEOUT_MS = 10_000;
 const CLEAR_SCREEN = '\u001b[H\u001b[J';
+
+interface TopFacts extends Facts, AllQueuesDto {
+  readonly stats: StatsDto;
+  readonly queues: AllQueuesDto['queues'];
+  readonly activity: ActivityDto;
+  readonly processes: readonly ProcessDto[];
+}
 
 async function top({ service, answer, isJson }: ClientContext): Promise<void> {
   const isLive = process.stdout.isTTY && !isJson;
-  // A script that reads the JSON may be waiting for the counts to reach zero.
-  const counts = isJson ? service : service.withCachedCounts();
-  let hasConnected = false;
+  let earlier: TopFacts | undefined;
   for (;;) {
-    try {
-      const [stats, all, activity, { processes }, errors, settings, overdue, active] = await Promise.all([
-        counts.get<StatsDto>('/stats'),
-        counts.get<AllQueuesDto>('/queues', { states: 'all' }),
-        service.get<ActivityDto>('/activity'),
-        service.get<ProcessListDto>('/processes'),
-        // Not every storage has schedules, and lists can fail on a slow disk.
-        counts.get<ErrorsDto>('/errors').catch(() => null),
-        service.get<QueueSettingsListDto>('/queue-settings').catch(() => null),
-        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).catch(() => null),
-        service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).catch(() => null),
-      ]);
-      const groups = new Map<string, GroupListDto | string>();
-      for (const { queue } of mostParked(all.queues))
-        groups.set(queue, await service.get<GroupListDto>(`/queues/${encodeURIComponent(queue)}/groups`).catch(String));
-      const lists = { settings: settings?.queues ?? null, overdue: overdue?.schedules ?? [], active: active?.jobs ?? [] };
-      const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, activity, groups, ...lists };
-      const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
-      const unlisted = unlistedDeaths(facts);
-      const others = unlisted > 0 ? [{ title: `${unlisted} more died of other errors`, text: 'Run orchd errors to list them.' }] : [];
-      const headlines = diagnosis(problems.length > 0 ? [...problems, ...others] : [allClear(facts)], facts);
-      answer(
-        { stats, queues: all.queues, activity, processes, problems, endings: errors?.endings },
-        () => `${isLive ? CLEAR_SCREEN : ''}${headlines}${screen(stats, all, activity, processes)}`,
-      );
-      if (!isLive) return;
-      hasConnected = true;
-    } catch (error) {
-      // Once it has connected, top keeps running across restarts of the service.
-      if (!hasConnected || !(error instanceof CommandError)) throw error;
-      print(`${CLEAR_SCREEN}${plain(error.message)}\n`);
-    }
+    const refresh = new Refresh();
+    const facts = await loadFacts(earlier ? service.withDeadline(REFRESH_TIMEOUT_MS) : service, isJson, refresh, earlier);
+    const { stats, queues, activity, processes, errors } = facts;
+    const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
+    const unlisted = unlistedDeaths(facts);
+    const others = unlisted > 0 ? [{ title: `${unlisted} more died of other errors`, text: 'Run orchd errors to list them.' }] : [];
+    const headlines = diagnosis(problems.length > 0 ? [...problems, ...others] : [allClear(facts)], facts);
+    answer(
+      { stats, queues, activity, processes, problems, endings: errors?.endings },
+      () => `${isLive ? CLEAR_SCREEN : ''}${headlines}${screen(facts)}`,
+    );
+    if (refresh.isIncomplete && !isJson) report(plain((refresh.failures[0] as Error).message));
+    if (!isLive) return;
+    earlier = facts;
     await setTimeout(REFRESH_MS);
   }
+}
+
+async function loadFacts(service: ServiceClient, isJson: boolean, refresh: Refresh, earlier: TopFacts | undefined): Promise<TopFacts> {
+  // A script that reads the JSON may be waiting for the counts to reach zero.
+  const counts = isJson ? service : service.withCachedCounts();
+  // The first screen needs these parts. After that, top keeps running across outages and restarts of the service.
+  const required = <T>(request: Promise<T>, known: T | undefined) => (known === undefined ? request : refresh.part(request, known));
+  const [stats, { queues, partial }, activity, { processes }, errors, settings, overdue, active] = await Promise.all([
+    required(counts.get<StatsDto>('/stats'), earlier?.stats),
+    required(counts.get<AllQueuesDto>('/queues', { states: 'all' }), earlier),
+    required(service.get<ActivityDto>('/activity'), earlier?.activity),
+    required<Pick<TopFacts, 'processes'>>(service.get<ProcessListDto>('/processes'), earlier),
+    refresh.part(counts.get<ErrorsDto>('/errors'), earlier?.errors ?? null),
+    refresh.part(service.get<QueueSettingsListDto>('/queue-settings'), { queues: earlier?.settings ?? null }),
+    refresh.part(service.get<SchedulesDto>('/schedules', { overdue: 'true' }), { schedules: earlier?.overdue ?? [] }),
+    refresh.part(service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }), { jobs: earlier?.active ?? [] }),
+  ]);
+  const groups = new Map<string, GroupListDto | string>();
+  await Promise.all(
+    mostParked(queues).map(async ({ queue }) => {
+      const list = await refresh.part(service.get<GroupListDto>(`/queues/${encodeURIComponent(queue)}/groups`), earlier?.groups.get(queue));
+      if (list) groups.set(queue, list);
+    }),
+  );
+  const lists = { settings: settings.queues, overdue: overdue.schedules, active: active.jobs };
+  return { now: Date.now(), isIncomplete: refresh.isIncomplete, stats, queues, partial, errors, processes, activity, groups, ...lists };
 }
 
 type Headline = Pick<Problem, 'title' | 'error' | 'text'>;
@@ -134,11 +150,17 @@ function headline({ title, error, text }: Headline): string {
   return [first, error && firstLine(error, ERROR_WIDTH), last].filter(Boolean).join('\n  ');
 }
 
-function screen(stats: StatsDto, all: AllQueuesDto, activity: ActivityDto, processes: readonly ProcessDto[]): string {
+function screen({ stats, queues, partial, activity, processes }: TopFacts): string {
   const { active, done, dead } = stats;
   const { waiting, delayed } = backlogOf(stats);
   const totals = table(['WAITING', 'DELAYED', 'RUNNING', 'DONE', 'DEAD'], [[waiting, delayed, active, done, dead]]);
-  const parts = [totals, fleetSummary(processes), all.queues.length === 0 ? '' : queueTable(all), rateTable(activity), typeTable(activity)];
+  const parts = [
+    totals,
+    fleetSummary(processes),
+    queues.length === 0 ? '' : queueTable({ queues, partial }),
+    rateTable(activity),
+    typeTable(activity),
+  ];
   return parts.filter((part) => part !== '').join('\n');
 }
 

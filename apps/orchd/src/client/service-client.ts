@@ -41,11 +41,17 @@ export class ServiceClient {
     private readonly base: string,
     private readonly authorization?: string,
     private readonly headers: Readonly<Record<string, string>> = {},
+    private readonly deadline?: AbortSignal,
   ) {}
+
+  /** Returns a client whose requests, including their retries, fail once this time has passed. */
+  withDeadline(ms: number): ServiceClient {
+    return new ServiceClient(this.base, this.authorization, this.headers, AbortSignal.timeout(ms));
+  }
 
   /** Returns a client that accepts cached counts. Use it only for the routes that count jobs, because a proxy may cache the others. */
   withCachedCounts(): ServiceClient {
-    return new ServiceClient(this.base, this.authorization, { 'cache-control': 'max-stale' });
+    return new ServiceClient(this.base, this.authorization, { 'cache-control': 'max-stale' }, this.deadline);
   }
 
   /**
@@ -134,7 +140,9 @@ export class ServiceClient {
   }
 
   #fetch(url: URL, request: RequestInit): Promise<Response> {
-    return fetch(url, { ...request, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch((error: unknown) => this.#unreachable(error));
+    return fetch(url, { ...request, signal: this.deadline ?? AbortSignal.timeout(TIMEOUT_MS) }).catch((error: unknown) =>
+      this.#unreachable(error),
+    );
   }
 
   #unreachable(error: unknown): never {

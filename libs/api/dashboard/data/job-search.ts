@@ -27,7 +27,8 @@ export const NOTHING_YET: Found = { jobs: [], next_cursor: null, isSearching: tr
  * @param report receives null for a step that should not be shown. Returning false stops the search.
  */
 export async function findJobs(address: Address, shown: Found, report: (found: Found | null) => boolean): Promise<void> {
-  const { state, order = isFinal(state) ? 'ended' : 'newest', cursor } = address;
+  const { cursor } = address;
+  const order = orderOf(address);
   let firstResponseAt: number | undefined;
   const fetchPage = async (from: string | undefined, limit: number) => {
     const query = { ...filtersOf(address), order, cursor: from, limit, patience_ms: STEP_MS, excerpt: 'true' };
@@ -55,6 +56,22 @@ export async function findJobs(address: Address, shown: Found, report: (found: F
     if (!(error instanceof ApiError && error.status === 400)) throw error;
     report({ ...NOTHING_YET, isSearching: false, badFilter: error.message });
   }
+}
+
+function orderOf({ state, order }: Address): string {
+  return order ?? (isFinal(state) ? 'ended' : 'newest');
+}
+
+/** Whether a job would be on this page if it were still in the list. Otherwise it may only have moved to a later page. */
+export function sortsWithin(job: ListedJobDto, { jobs, next_cursor: next, isSortedById }: Found, address: Address): boolean {
+  const last = jobs.at(-1);
+  if (next === null) return true;
+  if (last === undefined) return false;
+  const order = orderOf(address);
+  const timeOf = (one: ListedJobDto) => (isSortedById ? 0 : order === 'ended' ? (one.finished_at ?? 0) : one.created_at);
+  // The jobs of one import share their time, so their IDs decide.
+  const isNewer = timeOf(job) === timeOf(last) ? job.id > last.id : timeOf(job) > timeOf(last);
+  return order === 'oldest' ? !isNewer : isNewer;
 }
 
 function distinct(jobs: readonly ListedJobDto[]): ListedJobDto[] {

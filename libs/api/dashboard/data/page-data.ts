@@ -18,7 +18,7 @@ import type {
   TimelineEntryDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/display';
-import { mostParked, type Facts } from '@orchd/api/problems';
+import { mostParked, Refresh, type Facts } from '@orchd/api/problems';
 import { ApiError, call, loadAccess, pathOf, type Query } from './api.js';
 import { isSameList, rangeOf, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';
@@ -34,6 +34,7 @@ export interface PageData extends Facts, Omit<QueueListDto, 'queues'> {
   /** The address that this data was loaded for. It keeps the page consistent while the next one loads. */
   readonly address: Address;
   readonly access: AccessDto;
+  readonly hasFailedFastPart: boolean;
   readonly stats: StatsDto | null;
   /** Running jobs, longest-running first. */
   readonly active: readonly ListedJobDto[];
@@ -67,40 +68,46 @@ export interface UnreadableJob {
 export async function loadFastParts(address: Address, earlier: PageData | null, keepsList: boolean): Promise<PageData> {
   const { view, job, text, cursor } = address;
   const showsActive = view === 'overview' || view === 'workers';
+  const refresh = new Refresh();
   const [access, stats, list, fleet, settings, overdue, active, schedules, audit, details] = await Promise.all([
     loadAccess(),
-    counted(getCached<StatsDto>('stats')).then((stats) => stats ?? agedStats(earlier)),
-    earlier ?? counted(call<QueueListDto>('GET', 'queues')),
-    optional(call<ProcessListDto>('GET', 'processes')),
-    optional(call<QueueSettingsListDto>('GET', 'queue-settings')),
-    optional(call<SchedulesDto>('GET', 'schedules', { overdue: 'true' })),
-    showsActive ? counted(loadActive()) : null,
+    counted(refresh, getCached<StatsDto>('stats')).then((stats) => stats ?? agedStats(earlier)),
+    earlier ?? counted(refresh, call<QueueListDto>('GET', 'queues')),
+    refresh.part(call<ProcessListDto>('GET', 'processes'), null),
+    refresh.part(call<QueueSettingsListDto>('GET', 'queue-settings'), null),
+    refresh.part(call<SchedulesDto>('GET', 'schedules', { overdue: 'true' }), null),
+    showsActive ? counted(refresh, loadActive()) : null,
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules', { text, cursor, limit: 200 }) : null,
-    view === 'audit' ? optional(call<AuditDto>('GET', 'audit', { limit: AUDIT_ENTRIES[text ? 'searched' : 'listed'] })) : null,
+    view === 'audit' ? refresh.part(call<AuditDto>('GET', 'audit', { limit: AUDIT_ENTRIES[text ? 'searched' : 'listed'] }), null) : null,
     job ? loadJob(job).catch((error: unknown) => withoutDetails(job, error)) : null,
   ]);
+  const processes = fleet?.processes ?? earlier?.processes ?? null;
   // If no listed process is alive, only the owners of running jobs reveal whether an unlisted one is doing the work.
-  const needsOwners = stats?.active !== 0 && fleet?.processes.every(({ state }) => state !== 'alive');
+  const needsOwners = stats?.active !== 0 && processes?.every(({ state }) => state !== 'alive');
+  const running = showsActive ? active : needsOwners ? await counted(refresh, loadActive()) : [];
   // If the first jobs have died since the earlier data was loaded, their errors are unknown.
-  const knownErrors = stats?.dead === 0 || earlier?.errors?.looked_at || earlier?.errors?.retrying ? (earlier?.errors ?? null) : null;
+  const knownErrors = !stats?.dead || earlier?.errors?.looked_at || earlier?.errors?.retrying ? (earlier?.errors ?? null) : null;
   return {
     address,
     access,
+    hasFailedFastPart: refresh.isIncomplete,
+    // The slow parts are still the earlier ones, so an earlier failure counts until they have been loaded.
+    isIncomplete: refresh.isIncomplete || (earlier?.isIncomplete ?? false),
     // The two requests see different moments, and the count must not contradict the list next to it.
     stats: stats && active !== null && active.length < MAX_ACTIVE ? { ...stats, active: active.length } : stats,
     queues: list?.queues ?? [],
     partial: list?.partial,
-    processes: fleet?.processes ?? null,
-    settings: settings?.queues ?? null,
-    overdue: overdue?.schedules ?? [],
+    processes,
+    settings: settings?.queues ?? earlier?.settings ?? null,
+    overdue: overdue?.schedules ?? earlier?.overdue ?? [],
     errors: knownErrors,
     activity: earlier?.activity ?? null,
     charted: earlier && isSameList(earlier.address, address) ? earlier.charted : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
-    active: active ?? (showsActive ? (earlier?.active ?? []) : needsOwners ? await loadActive() : []),
+    active: running ?? earlier?.active ?? [],
     schedules,
-    audit: audit?.entries ?? null,
+    audit: audit?.entries ?? earlier?.audit ?? null,
     job: details,
     now: Date.now(),
   };
@@ -111,39 +118,52 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
  *
  * @param update returns false if the data is no longer needed, which stops a search
  */
-export async function loadSlowParts({ address, stats, found }: PageData, update: (part: Partial<PageData>) => boolean): Promise<void> {
-  const { view } = address;
-  // The errors are newer than the count, which must not be lower than the number of jobs that died in the last hour.
-  const updateErrors = (errors: ErrorsDto | null) =>
-    update({ errors, stats: stats && { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
+export async function loadSlowParts(data: PageData, update: (part: Partial<PageData>) => boolean): Promise<void> {
+  const { address, found } = data;
   await Promise.all([
-    view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
-    counted(getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
-      if (list && update(list) && view === 'overview')
-        update({ groups: await loadGroups(mostParked(list.queues), { limit: GROUPS.onOverview }) });
-    }),
-    view === 'groups' &&
-      loadGroups([{ queue: address.queue ?? 'default' }], { limit: GROUPS.listed, key: address.group }).then((groups) =>
-        update({ groups }),
-      ),
-    optional(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS })).then(updateErrors),
-    (view === 'overview' || view === 'queues' || view === 'groups') && loadActivity(address, update),
+    address.view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
+    loadSlowFacts(data, update),
   ]);
 }
 
-async function loadGroups(queues: readonly { queue: string }[], query: Query): Promise<PageData['groups']> {
-  const reasonOf = (error: unknown) => (error instanceof ApiError ? error.message : 'orchd is not responding');
-  const load = (queue: string) => call<GroupListDto>('GET', `${pathOf('queues', queue)}/groups`, query).catch(reasonOf);
-  return new Map(await Promise.all(queues.map(async ({ queue }) => [queue, await load(queue)] as const)));
+async function loadSlowFacts(data: PageData, report: (part: Partial<PageData>) => boolean): Promise<void> {
+  const { address, stats } = data;
+  const { view, queue, type } = address;
+  const refresh = new Refresh();
+  const update = (part: Partial<PageData>) => report(refresh.isIncomplete ? { ...part, isIncomplete: true } : part);
+  // The errors are newer than the count, which must not be lower than the number of jobs that died in the last hour.
+  const updateErrors = (errors: ErrorsDto | null) =>
+    update({ errors, stats: stats && { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
+  const updateGroups = async (queues: readonly { queue: string }[], query: Query) =>
+    update({ groups: await loadGroups(queues, query, refresh, data.groups) });
+  const range = rangeOf(address);
+  const lastHour = view === 'overview' || view === 'queues' || view === 'groups' ? call<ActivityDto>('GET', 'activity') : null;
+  const isSelected = view === 'overview' && (queue || type || range !== 'hour');
+  const selected = isSelected ? call<ActivityDto>('GET', 'activity', { queue, type, range }) : lastHour;
+  await Promise.all([
+    counted(refresh, getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
+      if (update(list ?? {}) && list && view === 'overview') await updateGroups(mostParked(list.queues), { limit: GROUPS.onOverview });
+    }),
+    view === 'groups' && updateGroups([{ queue: queue ?? 'default' }], { limit: GROUPS.listed, key: address.group }),
+    refresh.part(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS }), data.errors).then(updateErrors),
+    lastHour && refresh.part(lastHour, data.activity).then((activity) => update({ activity })),
+    selected && refresh.part(selected, data.charted).then((charted) => update({ charted })),
+  ]);
+  update({ isIncomplete: data.hasFailedFastPart });
 }
 
-async function loadActivity(address: Address, update: (part: Partial<PageData>) => boolean): Promise<void> {
-  const load = (query?: Query) => optional(call<ActivityDto>('GET', 'activity', query));
-  const { view, queue, type } = address;
-  const range = rangeOf(address);
-  const lastHour = load();
-  const selected = view === 'overview' && (queue || type || range !== 'hour') ? load({ queue, type, range }) : lastHour;
-  await Promise.all([lastHour.then((activity) => update({ activity })), selected.then((charted) => update({ charted }))]);
+async function loadGroups(
+  queues: readonly { queue: string }[],
+  query: Query,
+  refresh: Refresh,
+  earlier: PageData['groups'],
+): Promise<PageData['groups']> {
+  const reasonOf = (error: unknown) => (error instanceof ApiError ? error.message : 'orchd is not responding');
+  const load = async (queue: string) => {
+    const request = call<GroupListDto>('GET', `${pathOf('queues', queue)}/groups`, query);
+    return (await refresh.part(request, earlier.get(queue))) ?? request.catch(reasonOf);
+  };
+  return new Map(await Promise.all(queues.map(async ({ queue }) => [queue, await load(queue)] as const)));
 }
 
 /** Accepts cached counts, so that an open page does not make the storage count its jobs for every refresh. */
@@ -151,20 +171,15 @@ function getCached<T>(path: string, query: Query = {}): Promise<T> {
   return call<T>('GET', path, query, undefined, { 'cache-control': 'max-stale' });
 }
 
-/** The rest of the page must still work if a storage lacks a feature, or if a slow request times out. */
-function optional<T>(request: Promise<T>): Promise<T | null> {
-  return request.catch(() => null);
-}
-
 /**
  * Counts and lists time out under a large backlog or on a slow disk, which is when an operator needs Pause and the bulk actions. Any other
  * failure, such as an unreachable storage, has to be shown.
  */
-function counted<T>(request: Promise<T>): Promise<T | null> {
-  return request.catch((error: unknown) => {
-    if (isTimeout(error)) return null;
-    throw error;
+async function counted<T>(refresh: Refresh, request: Promise<T>): Promise<T | null> {
+  await request.catch((error: unknown) => {
+    if (!isTimeout(error)) throw error;
   });
+  return refresh.part(request, null);
 }
 
 function isTimeout(error: unknown): boolean {

@@ -4,12 +4,14 @@ import { heading, html, nothing, tableHead, type Content, type TemplateResult } 
 import { count, duration } from '../components/format.js';
 import { linkTo, rangeOf, RANGES, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
+import { knownQueues } from './queues.js';
 
 const MAX_TYPES = 12;
 
-export function activityCharts({ address, queues, activity, charted }: PageData, cursor: Cursor): TemplateResult {
+export function activityCharts(data: PageData, cursor: Cursor): TemplateResult {
+  const { address, activity, charted } = data;
   const range = rangeOf(address);
-  const queueNames = queues.map(({ queue }) => queue);
+  const queueNames = knownQueues(data).map(({ queue }) => queue);
   const typeNames = [activity, charted].flatMap((figures) => figures?.types ?? []).map(({ type }) => type);
   const controls = html`<nav class="choices row" aria-label="Time range of the charts">
       ${RANGES.map((one) => html`<a href=${linkTo({ ...address, range: one })} aria-current=${one === range ? 'true' : nothing}>${capitalized(one)}</a>`)}

@@ -30,7 +30,7 @@ import {
 } from '../components/states.js';
 import { isNarrowed, linkTo, listWith, withJob, type Address } from '../data/address.js';
 import { mayOperate } from '../data/api.js';
-import { PAGE_SIZE, type Found } from '../data/job-search.js';
+import { PAGE_SIZE, sortsWithin, type Found } from '../data/job-search.js';
 import type { PageData } from '../data/page-data.js';
 import { newJobButton } from './new-job.js';
 import { errorList } from './overview.js';
@@ -39,20 +39,21 @@ import { whereItRuns } from './workers.js';
 /** The rows as the user last saw them. A refresh updates them in place, so they never move under the pointer. */
 export interface Rows {
   readonly jobs: readonly ListedJobDto[];
-  /** The IDs of rows that are missing from the latest response. */
+  /** The IDs of rows that have left the list. A row that has moved to a later page is not among them. */
   readonly gone: ReadonlySet<string>;
   /** How many new jobs are not shown yet. */
   readonly newer: number;
 }
 
-export function keepRows(shown: Rows | null, latest: JobPageDto): Rows {
+export function keepRows(shown: Rows | null, latest: Found, address: Address): Rows {
   if (shown === null || shown.jobs.length === 0) return { jobs: latest.jobs, gone: new Set(), newer: 0 };
   const fresh = new Map(latest.jobs.map((job) => [job.id, job]));
   const kept = shown.jobs.map((job) => fresh.get(job.id) ?? job);
+  const hasLeft = (job: ListedJobDto) => !fresh.has(job.id) && (shown.gone.has(job.id) || sortsWithin(job, latest, address));
   const known = new Set(kept.map(({ id }) => id));
   return {
     jobs: kept,
-    gone: new Set(kept.filter(({ id }) => !fresh.has(id)).map(({ id }) => id)),
+    gone: new Set(kept.filter(hasLeft).map(({ id }) => id)),
     newer: latest.jobs.filter(({ id }) => !known.has(id)).length,
   };
 }

@@ -19,6 +19,7 @@ import {
   allClear,
   endingsLine,
   findProblems,
+  INCOMPLETE,
   LATE_MS,
   moment,
   processCount,
@@ -28,7 +29,7 @@ import {
 } from '@orchd/api/problems';
 import { newJobButton } from './new-job.js';
 import { queueTable } from './queues.js';
-import { whereItRuns } from './workers.js';
+import { noRunningJobs, whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
 import { count, errorSummary, firstLine, duration } from '../components/format.js';
 
@@ -67,7 +68,7 @@ export function overview(data: PageData, period: number | null, actions: Overvie
           ${heading('Running longest', linkToAll({ view: 'workers' }, stats?.active))}
           ${
             active.length === 0
-              ? html`<p><small>No jobs are running.</small></p>`
+              ? html`<p><small>${noRunningJobs(data)}.</small></p>`
               : html`<table>
                   <tbody>
                     ${active.slice(0, 5).map((job) => running(job, data))}
@@ -82,6 +83,11 @@ export function overview(data: PageData, period: number | null, actions: Overvie
 
 function linkToAll(list: Address, jobs: number | undefined): Content {
   return jobs === 0 ? nothing : html`<a href=${linkTo(list)}>All ${count(jobs)}</a>`;
+}
+
+/** The overview lists this with its other problems. */
+export function incompleteNote({ isIncomplete, address }: PageData, actions: OverviewActions): Content {
+  return isIncomplete && address.view !== 'overview' ? html`<div class="now">${problemRow(INCOMPLETE, false, actions)}</div>` : nothing;
 }
 
 /** Repeats the failing types above the list of their jobs, with the same buttons. */

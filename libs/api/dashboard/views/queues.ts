@@ -55,8 +55,18 @@ export function rateLimitNote(queue: string, { activity }: PageData): string {
   return activity?.rate_limited?.some((one) => one.queue === queue) ? 'Jobs were rate limited (429) in the last hour.' : '';
 }
 
+/** With `removeOnDone`, a busy queue often has no stored job, so only the activity lists it. */
+export function knownQueues({ queues, activity, partial }: Pick<PageData, 'queues' | 'activity' | 'partial'>): QueueDto[] {
+  const stored = new Set(queues.map(({ queue }) => queue));
+  // `partial` is absent until all states have been counted.
+  const empty = { paused: false, ready: 0, active: 0, oldest_at: null, ...(partial && { delayed: 0, done: 0, dead: 0, cancelled: 0 }) };
+  const others = activity?.queues.filter(({ queue }) => !stored.has(queue)).map(({ queue }) => ({ queue, ...empty })) ?? [];
+  return [...queues, ...others].sort((a, b) => (a.queue < b.queue ? -1 : 1));
+}
+
 export function queueTable(data: PageData, perform: Perform): TemplateResult {
-  const { queues, partial } = data;
+  const { partial } = data;
+  const queues = knownQueues(data);
   const work = (queue: QueueDto) => queue.ready + (queue.waiting_for_slot ?? 0) + queue.active + (queue.dead ?? 0);
   const shown =
     queues.length <= MAX_QUEUES
@@ -82,7 +92,8 @@ function rows(counts: QueueDto, data: PageData, perform: Perform): TemplateResul
     const text = count(value) + (partial?.includes(state) ? '+' : '');
     return value === 0 ? html`<small>${text}</small>` : text;
   };
-  const isEmpty = STATE_NAMES.every((state) => counts[state] === 0);
+  const isBusy = data.activity?.queues.some((one) => one.queue === queue && one.completions_per_min);
+  const isEmpty = !isBusy && STATE_NAMES.every((state) => counts[state] === 0);
   const isDying = errors?.errors.some((group) => group.queue === queue && group.last_hour > 0);
   const stranded = strandedNote(
     active.filter((job) => job.queue === queue),

@@ -110,12 +110,16 @@ function processButton({ id, state, stopped, unreadable }: ProcessDto, perform: 
   return state === 'alive' && !unreadable ? named('Stop claiming', () => setStopped(true)) : nothing;
 }
 
+export function noRunningJobs({ isIncomplete }: PageData): string {
+  return isIncomplete ? 'It is not known whether jobs are running' : 'No jobs are running';
+}
+
 function runningSection(data: PageData, perform: Perform): TemplateResult {
   const { active, stats, processes } = data;
   const total = stats?.active ?? active.length;
   const stranded = strandedNote(active, processes);
   const running = `${jobs(total)} ${total === 1 ? 'is' : 'are'} ${stranded ? `marked as running, ${stranded}` : 'running'}`;
-  if (active.length === 0) return html`<h2>No jobs are running</h2>`;
+  if (active.length === 0) return html`<h2>${noRunningJobs(data)}</h2>`;
   return html`<section>
     ${heading(running, total > active.length ? html`<small>Showing the first ${count(active.length)}</small>` : nothing)}
     <table class="stack work" aria-label="Running jobs by queue, longest first">

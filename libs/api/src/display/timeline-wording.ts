@@ -20,7 +20,7 @@ export function stepSummary(
 const REASONS = {
   scheduled: 'Scheduled',
   retry: 'Waiting to retry',
-  released: 'Rate limited or snoozed',
+  released: 'Postponed',
   worker: 'Waiting for a worker',
   group: 'Waiting for its group',
   rate: "Waiting for its group's rate",

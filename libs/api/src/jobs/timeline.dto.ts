@@ -47,7 +47,7 @@ export interface TimelineEntryDto {
   readonly finished_at: number | null;
   /** The deadline of a current wait, or when the next attempt of a step is due. */
   readonly until?: number;
-  /** Why the job was delayed or queued. `released` means that it was snoozed or rate limited. */
+  /** Why the job was delayed or queued. `released` means that a worker postponed it without using an attempt. */
   readonly reason?: TimelineReason;
   /** The number of an attempt, unless it is from before the job was retried. A step that has failed has the number of its latest attempt. */
   readonly attempt?: number;

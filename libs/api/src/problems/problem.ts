@@ -32,6 +32,8 @@ export interface Problem {
 /** The responses from which problems are derived. A part that is null is unknown. */
 export interface Facts {
   readonly now: number;
+  /** Whether a request has failed. Its part then keeps its earlier value, or is empty. */
+  readonly isIncomplete: boolean;
   readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved' | 'counts_age_ms' | 'waiting_for_slot'> | null;
   readonly queues: readonly QueueDto[];
   readonly errors: ErrorsDto | null;

@@ -6,7 +6,7 @@ import { maskText } from '../display/index.js';
 import { crashes, dying, failingTypes, fewDeaths, recoveredTypes } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment, roughly } from './format.js';
 import type { Facts, Problem } from './problem.js';
-import { isStranded, missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
+import { isStranded, missingProcesses, noProcessClaims, slowStorage, stoppedProcesses } from './process-problems.js';
 import { limitingRate } from './rate-limit.js';
 import { expiryNote, silentProblems } from './silent-problems.js';
 
@@ -24,6 +24,12 @@ const MAX_PACED_GROUPS = 4;
 /** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
 const INCIDENT_DEATHS = 5;
 
+export const INCOMPLETE: Problem = {
+  tone: 'waiting',
+  title: 'Some data could not be loaded',
+  text: 'A request failed or timed out, so what is shown may be out of date or incomplete.',
+};
+
 function unexpectedErrors({ errors }: Pick<Facts, 'errors'>): ErrorGroupDto[] {
   const fresh = (errors?.errors ?? []).filter(({ last_hour, verdict }) => last_hour > 0 && verdict !== 'expected');
   return fresh.sort((a, b) => b.last_hour - a.last_hour);
@@ -39,7 +45,7 @@ export function unlistedDeaths(facts: Pick<Facts, 'errors'>): number {
 /** Lists the current problems, worst first. Jobs that died more than an hour ago are ignored. */
 export function findProblems(facts: Facts): Problem[] {
   const { now, stats, queues, overdue, settings } = facts;
-  const { workers = { configured: 0, healthy: 0 }, storage, unserved = [], counts_age_ms: ageMs = 0 } = stats ?? {};
+  const { workers = { configured: 0, healthy: 0 }, storage, unserved = [] } = stats ?? {};
   const found: Problem[] = [];
   if (storage?.writable === false)
     found.push({
@@ -50,12 +56,6 @@ export function findProblems(facts: Facts): Problem[] {
   const isFull = (storage?.memory_used_ratio ?? 0) >= FULL_FROM;
   const memory = storage?.memory_warning;
   if (memory && isFull) found.push({ tone: 'dead', title: 'The storage is full or nearly full', text: memory });
-  if (stats === null || ageMs > OLD_COUNTS_MS)
-    found.push({
-      tone: 'waiting',
-      title: stats === null ? 'The jobs could not be counted' : `The job counts are ${duration(ageMs)} old`,
-      text: 'The storage did not count them in time. Pausing queues and deleting jobs do not depend on the counts.',
-    });
   const unclaimed = noProcessClaims(facts);
   const failing = failingTypes(facts, MAX_ERRORS);
   // Causes come before their effects. For example, crashes leave processes missing and jobs unclaimed.
@@ -65,6 +65,8 @@ export function findProblems(facts: Facts): Problem[] {
   const incidents = worst.filter(({ last_hour, verdict }) => last_hour >= INCIDENT_DEATHS && verdict !== 'rare');
   found.push(...incidents.map((group) => dying(group, queues, now)));
   found.push(...silentProblems(facts, MAX_ERRORS));
+  const stopped = unclaimed === null && stoppedProcesses(facts);
+  if (stopped) found.push(stopped);
   const silent = workers.configured - workers.healthy;
   if (silent > 0) {
     const title = `${silent} of ${workers.configured} workers ${silent === 1 ? 'is' : 'are'} not responding`;
@@ -92,7 +94,20 @@ export function findProblems(facts: Facts): Problem[] {
   if (memory && !isFull) found.push({ tone: 'waiting', title: 'The storage is filling up', text: memory });
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
   found.push(...worst.filter((group) => !incidents.includes(group)).map((group) => fewDeaths(group, now)));
+  const missing = missingData(facts);
+  // Missing data must not hide a known incident, but it casts doubt on every milder verdict.
+  if (missing) found.splice(found.findLastIndex(({ tone }) => tone === 'dead') + 1, 0, missing);
   return found;
+}
+
+function missingData({ stats, isIncomplete }: Facts): Problem | null {
+  const ageMs = stats?.counts_age_ms ?? 0;
+  if (stats !== null && ageMs <= OLD_COUNTS_MS) return isIncomplete ? INCOMPLETE : null;
+  return {
+    tone: 'waiting',
+    title: stats === null ? 'The jobs could not be counted' : `The job counts are ${duration(ageMs)} old`,
+    text: 'The storage did not count them in time. Pausing queues and deleting jobs do not depend on the counts.',
+  };
 }
 
 /** Returns the headline for when there is no problem. It mentions the deaths of the last day, which may have happened overnight. */

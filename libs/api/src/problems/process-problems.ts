@@ -59,6 +59,20 @@ export function noProcessClaims({ now, processes, active, queues }: Facts): Prob
   };
 }
 
+/** Reports the queues whose processes an operator has all stopped. Unlike the gap in a deploy, this does not pass by itself. */
+export function stoppedProcesses({ processes }: Facts): Problem | null {
+  const stopped = processes?.filter((process) => process.stopped && process.state !== 'missing') ?? [];
+  if (stopped.length === 0) return null;
+  const alive = processes!.filter(({ state }) => state === 'alive');
+  const queuesOf = (some: typeof alive) => new Set(some.flatMap(({ queues }) => queues.map(({ queue }) => queue)));
+  const served = queuesOf(alive);
+  const [first, ...others] = [...queuesOf(stopped)].filter((queue) => !served.has(queue));
+  if (alive.length > 0 && first === undefined) return null;
+  const scope = alive.length === 0 ? '' : ` in ${others.length === 0 ? first : `${count(others.length + 1)} queues`}`;
+  const text = `An operator has stopped ${processCount(stopped.length)}. Jobs will wait until a process is resumed or started.`;
+  return { tone: 'paused', title: `No listed process is claiming jobs${scope}`, text, shows: 'workers' };
+}
+
 export function slowStorage({ processes }: Facts): Problem | null {
   const latenciesMs = processes?.flatMap(({ state, storage_latency_ms: ms }) => (state === 'missing' ? [] : (ms ?? []))) ?? [];
   const slow = latenciesMs.filter((ms) => ms >= SLOW_WRITE_MS);
