@@ -460,7 +460,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
       .locator('#ask')
       .getByRole('button', { name: /^Cancel \d/ })
       .click();
-    await page.locator('text=1 job no longer waiting').waitFor();
+    await page.locator('text=1 job that changed in the meantime').waitFor();
   });
 
   it('reports an outage of the storage, and keeps its data while the service is down', async () => {

@@ -1,4 +1,5 @@
 import { button, html, icon, nothing, render, toast, type TemplateResult } from './components/elements.js';
+import { dialogElement } from './components/dialog.js';
 import { isSameList, linkTo, listWith, readAddress, VIEWS, type Address } from './data/address.js';
 import { clearToken, failureText, hasToken, ApiError, rememberToken } from './data/api.js';
 import { audit } from './views/audit.js';
@@ -24,7 +25,7 @@ const REFRESH_MS = 2000;
 const SEARCH_BACKOFF = 20;
 /** The page waits this long for its slow parts. If they arrive in time, it is painted once and nothing shifts. */
 const SETTLE_MS = 150;
-const NONE: Selection = { ids: new Set(), isAll: false };
+const NONE: Selection = { ticked: new Map(), isAll: false };
 
 type Failure = readonly [tone: string, title: string, error?: string];
 
@@ -68,6 +69,7 @@ async function refresh(): Promise<void> {
   } catch (error) {
     if (mine !== latest) return;
     denial = error instanceof ApiError && (error.status === 401 || error.status === 403) ? error : null;
+    if (denial !== null) dialogElement().close();
     refreshError = describeFailure(error);
     shown &&= { ...shown, isIncomplete: true };
     draw();
@@ -144,14 +146,14 @@ function setSelection(next: Selection): void {
 
 const LIST_ACTIONS: ListActions = {
   search: (text, queue, inPayloads) => void search(text, queue, inPayloads),
-  select(ids, isSelected) {
-    const chosen = new Set(selection.isAll ? (rows?.jobs.map(({ id }) => id) ?? []) : selection.ids);
-    for (const id of ids)
-      if (isSelected) chosen.add(id);
-      else chosen.delete(id);
-    setSelection({ ids: chosen, isAll: false });
+  select(jobs, isSelected) {
+    const ticked = new Map(selection.isAll ? rows?.jobs.map((job) => [job.id, job]) : selection.ticked);
+    for (const job of jobs)
+      if (isSelected) ticked.set(job.id, job);
+      else ticked.delete(job.id);
+    setSelection({ ticked, isAll: false });
   },
-  selectAll: () => setSelection({ ids: new Set(), isAll: true }),
+  selectAll: () => setSelection({ ticked: new Map(), isAll: true }),
   clear: () => setSelection(NONE),
   showNewer() {
     rows = null;
@@ -159,10 +161,9 @@ const LIST_ACTIONS: ListActions = {
   },
   act(verb) {
     const { address } = shown!;
-    const { ids, isAll } = selection;
-    const selected = [...ids].map((id) => rows?.jobs.find((job) => job.id === id) ?? { id });
+    const { ticked, isAll } = selection;
     performOnMany(address.queue, (paused) =>
-      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, selected, address, paused),
+      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, [...ticked.values()], address, paused),
     );
   },
 };
@@ -280,6 +281,8 @@ function foot(): TemplateResult | typeof nothing {
 
 dropRepeatedPresses();
 addEventListener('hashchange', () => {
+  // A dialog belongs to the screen on which it was opened.
+  dialogElement().close();
   // The navigation is redrawn immediately, and the data follows when it has loaded.
   void refresh();
   draw();
@@ -294,7 +297,7 @@ addEventListener('keydown', (event) => {
       location.hash = linkTo({ view: 'jobs' });
     }
   }
-  if (event.key === 'Escape' && shown?.address.job && !document.querySelector<HTMLDialogElement>('#ask')!.open) {
+  if (event.key === 'Escape' && shown?.address.job && !dialogElement().open) {
     const { job } = shown.address;
     location.hash = listWith(shown.address, { cursor: shown.address.cursor });
     document.querySelector<HTMLElement>(`a[href*="${encodeURIComponent(job)}"]`)?.focus();

@@ -517,9 +517,14 @@ export class QueueService {
   delete(id: string): Promise<boolean>;
   async delete(id: string, extra?: unknown): Promise<boolean> {
     rejectOptions('delete', extra);
+    return this.deleteInStates(id, undefined);
+  }
+
+  /** @internal Also resolves with false if the job is not in one of the states, which the storage checks atomically. */
+  async deleteInStates(id: string, states: readonly JobState[] | undefined): Promise<boolean> {
     this.#waits.forget(id);
-    const isDeleted = await this.storage.deleteJob(id);
-    await this.#cancelledRuns.remove(id);
+    const isDeleted = await this.storage.deleteJob(id, { states });
+    if (isDeleted || states === undefined) await this.#cancelledRuns.remove(id);
     return isDeleted;
   }
 

@@ -2,6 +2,7 @@ import type { BulkQueryDto, BulkStepDto, JobDto } from '@orchd/api';
 import {
   addWarnings,
   asCounted,
+  asSeen,
   isCleaningUp,
   KEPT_TIME_NOTE,
   skippedJobsOf,
@@ -33,9 +34,13 @@ const STILL_DEAD = 'is still dead; orchd jobs show explains why';
 
 type Selection = JobFilter & Pick<BulkQueryDto, 'state' | 'older_than_ms'>;
 
+export const STATE_FLAG: RequestFlags<Pick<BulkQueryDto, 'state'>> = {
+  state: ['--state <a,b>', 'only jobs in these states', (value, flag) => word(value, flag).split(',').map(stateName).join()],
+};
+
 export const SELECTION_FLAGS: RequestFlags<Selection> = {
   ...FILTER_FLAGS,
-  state: ['--state <a,b>', 'only jobs in these states', (value, flag) => word(value, flag).split(',').map(stateName).join()],
+  ...STATE_FLAG,
   older_than_ms: ['--older-than <duration>', 'only jobs that finished, or if unfinished were created, this long ago', duration],
 };
 
@@ -46,7 +51,7 @@ export interface JobAction {
   readonly pastTense: string;
   /** What `--all` selects without `--state`, if that differs from the service's default. */
   readonly defaultState?: string;
-  readonly apply: (service: ServiceClient, jobPath: string, flags: ActionFlags) => Promise<JobDto>;
+  readonly apply: (service: ServiceClient, jobPath: string, seen: Query, flags: ActionFlags) => Promise<JobDto>;
 }
 
 export interface ActionFlags {
@@ -71,13 +76,12 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
   const { flags } = context;
   const selection = requestFields(SELECTION_FLAGS, flags);
   checkUsage(flags, selection, operands);
-  if (flags.fromStep !== undefined) {
-    await previewRetry(context, operands[0]!);
-    if (flags.dryRun) return;
-  }
+  const previewed = flags.fromStep === undefined ? undefined : await previewRetry(context, operands[0]!);
+  if (previewed && flags.dryRun) return;
+  const seen = { ...(previewed && asSeen('retry', previewed)), ...selection };
   const outcome: Outcome = { changed: [], refused: [] };
   try {
-    await (flags.all ? applyToAll(action, context, selection, outcome) : applyToEach(action, context, operands, outcome));
+    await (flags.all ? applyToAll(action, context, selection, outcome) : applyToEach(action, context, operands, seen, outcome));
   } catch (error) {
     // The changes that were made before the failure remain, so they are still reported.
     if (outcome.changed.length > 0) printOutcome(action, context, outcome);
@@ -95,7 +99,7 @@ function checkUsage(
 ): void {
   if (fromStep !== undefined && (all || ids.length !== 1)) throw new UsageError('--from-step requires exactly one job ID');
   if ((all === true) === ids.length > 0) throw new UsageError('specify either job IDs or --all');
-  const [field] = Object.keys(selection) as (keyof Selection)[];
+  const field = (Object.keys(selection) as (keyof Selection)[]).find((name) => name !== 'state');
   if (!all && field !== undefined) throw new UsageError(`${SELECTION_FLAGS[field]![0].split(' ')[0]} requires --all`);
   if (!all && dryRun && fromStep === undefined) throw new UsageError('--dry-run requires --all');
   if (!all && keepScheduled) throw new UsageError('--keep-scheduled requires --all');
@@ -167,6 +171,7 @@ async function applyToEach(
   action: JobAction,
   context: ClientContext<ActionFlags>,
   ids: readonly string[],
+  seen: Query,
   outcome: Outcome,
 ): Promise<void> {
   const pending = new Map(ids.map((id) => [id, pathOf('jobs', id)])).entries();
@@ -177,7 +182,7 @@ async function applyToEach(
   const work = async (): Promise<void> => {
     for (const [id, path] of pending) {
       try {
-        const job = await action.apply(context.service, path, context.flags);
+        const job = await action.apply(context.service, path, seen, context.flags);
         const waitsFor = action.verb === 'Run' ? job.waits_for : undefined;
         if (context.flags.dead && job.state === 'dead') outcome.refused.push({ id, code: 'conflict', message: STILL_DEAD });
         else if (waitsFor === undefined) outcome.changed.push(id);

@@ -8,7 +8,7 @@ import { report } from '../cli/output.js';
 import { plain } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
 import { clientCommand, type ClientContext } from './client-command.js';
-import { runJobAction, SELECTION_FLAGS, type ActionFlags, type JobAction } from './job-actions.js';
+import { runJobAction, SELECTION_FLAGS, STATE_FLAG, type ActionFlags, type JobAction } from './job-actions.js';
 import { FILTER_FLAGS, listJobs, type JobFilter } from './job-selection.js';
 import { describeJob, FINAL_STATES, jobTable, stateName } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
@@ -35,24 +35,24 @@ const CHANGE_FLAGS: RequestFlags<JobChangeDto> = {
 const RETRY: JobAction = {
   verb: 'Retry',
   pastTense: 'Retried',
-  apply: (service, job, { fromStep: from }) => service.post(`${job}/retry`, { from }),
+  apply: (service, job, seen, { fromStep: from }) => service.post(`${job}/retry`, { ...seen, from }),
 };
 const RUN: JobAction = {
   verb: 'Run',
   pastTense: 'Started',
-  apply: (service, job, { stopWaiting }) => service.post(`${job}/run`, stopWaiting ? {} : { keep_waiting: 'true' }),
+  apply: (service, job, seen, { stopWaiting }) => service.post(`${job}/run`, stopWaiting ? seen : { ...seen, keep_waiting: 'true' }),
 };
 const DELETE: JobAction = {
   verb: 'Delete',
   pastTense: 'Deleted',
   defaultState: 'dead',
-  apply: (service, job) => service.post(`${job}/delete`),
+  apply: (service, job, seen) => service.post(`${job}/delete`, seen),
 };
 const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
-  apply: (service, job, { children, force, dead }) =>
-    service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true', dead: dead && 'true' }),
+  apply: (service, job, seen, { children, force, dead }) =>
+    service.post(`${job}/cancel`, { ...seen, children: children && 'true', force: force && 'true', dead: dead && 'true' }),
 };
 
 export function addJobCommands(program: Command): void {
@@ -81,6 +81,7 @@ export function addJobCommands(program: Command): void {
   clientCommand(startOverCommand.description('enqueue a copy of a finished job, without its steps and children'), startOver);
   const signalCommand = jobs.command('signal <id> <name>').argument('[value]', PAYLOAD_HELP).description('send a signal to a job');
   clientCommand(signalCommand.option('--key <key>', 'store nothing if the job already has a signal with this name and key'), signal);
+  for (const command of [updateCommand, startOverCommand, signalCommand]) addFlags(command, STATE_FLAG);
 
   addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts')
     .option('--from-step <name>', 'make one dead job forget this step and all later ones; --dry-run only lists them')
@@ -159,21 +160,27 @@ async function result({ flags, service, answer }: ClientContext<{ timeout?: stri
 async function update({ flags, service, answer, isJson }: ClientContext, id: string, payload: string | undefined): Promise<void> {
   const fields = requestFields(CHANGE_FLAGS, flags);
   if (payload === undefined && Object.keys(fields).length === 0) throw new UsageError('specify a payload, --priority or --at');
-  const { body: job } = await service.request<JobDto>('PATCH', pathOf('jobs', id), {}, { ...fields, payload: await readPayload(payload) });
+  const seen = requestFields(STATE_FLAG, flags);
+  const { body: job } = await service.request<JobDto>('PATCH', pathOf('jobs', id), seen, {
+    ...fields,
+    payload: await readPayload(payload),
+  });
   answer(job, () => describeJob(job));
   if (payload !== undefined && !isJson) await hintAtSavedWork(service, job);
 }
 
 async function startOver(
-  { flags: { done }, service, answer, isJson }: ClientContext<{ done?: true }>,
+  { flags, service, answer, isJson }: ClientContext<{ done?: true }>,
   id: string,
   payload: string | undefined,
 ): Promise<void> {
+  const { done } = flags;
+  const seen = requestFields(STATE_FLAG, flags);
   if (done && /^(true|false|on|off)$/.test(payload ?? ''))
     throw new UsageError(`--done takes no value, so ${payload} would replace the payload`);
   const path = `${pathOf('jobs', id)}/start-over`;
   const repeated = isJson ? '' : repeatedStepsText((await timelineOf(service, pathOf('jobs', id)).catch(() => undefined))?.entries ?? []);
-  const { body: copy } = await service.request<AcceptedJobDto>('POST', path, {}, { payload: await readPayload(payload), done });
+  const { body: copy } = await service.request<AcceptedJobDto>('POST', path, seen, { payload: await readPayload(payload), done });
   answer(copy, () => `${plain(copy.id)}\n`);
   if (copy.created === false) report('The job already has this copy, so nothing was enqueued. To repeat the work, start the copy over.');
   else if (repeated) report(plain(repeated));
@@ -190,7 +197,8 @@ async function signal(
   const { key = randomUUID() } = flags;
   if (!/^[ -~]+$/.test(key)) throw new UsageError('--key: must consist of printable ASCII characters');
   const path = `${pathOf('jobs', id)}/signals/${encodeURIComponent(name)}`;
-  const { body } = await service.request<AcceptedSignalDto>('POST', path, {}, await readPayload(value, 'value'), key);
+  const seen = requestFields(STATE_FLAG, flags);
+  const { body } = await service.request<AcceptedSignalDto>('POST', path, seen, await readPayload(value, 'value'), key);
   const isRepeat = !body.created && flags.key !== undefined;
   answer(
     body,

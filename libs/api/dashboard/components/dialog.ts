@@ -1,13 +1,15 @@
-import type { JobDto } from '@orchd/api';
+import type { JobDto, ListedJobDto } from '@orchd/api';
 import { skippedText, type Skipped } from '../views/bulk.js';
 import { facts, html, nothing, render, type Content, type TemplateResult } from './elements.js';
 import { VERB_LABELS, type Verb } from './states.js';
-import { children, count, jobs, duration, shortId } from './format.js';
+import { children, count, jobName, jobs, duration, shortId } from './format.js';
 
 export interface Question {
   readonly verb: Verb;
   /** How many jobs the action will change. */
   readonly total: number;
+  /** The job, if there is only one and it is known. */
+  readonly job?: ListedJobDto;
   /** The other jobs that match the filter, although the action does not apply to them. */
   readonly skipped?: Skipped;
   /** The conditions that select the jobs. */
@@ -40,18 +42,18 @@ export async function ask(question: Question): Promise<Pace | null> {
 }
 
 /** Asks whether to cancel a parent's open children too. Resolves with null if the user declines. */
-export async function askToCancelParent(open: number): Promise<{ children: boolean } | null> {
+export async function askToCancelParent(job: ListedJobDto, open: number): Promise<{ children: boolean } | null> {
   const choices = html`<p>It has ${children(open, 'open')}.</p>
     ${way('With its children', 'Their own open children are cancelled too.', answerButton('Cancel all', 'children', 'risk'))}
     ${way('Only this job', 'Its children continue.', answerButton('Cancel 1 job', 'alone'))}
     <button class="b" value="" autofocus>Go back</button>`;
-  const answer = await show(form('Cancel this job?', choices));
+  const answer = await show(form(`Cancel ${jobName(job)}?`, choices));
   return answer === '' ? null : { children: answer === 'children' };
 }
 
-export async function askToStopWaiting(open: number): Promise<boolean> {
-  const text = html`<p>The job runs now, without their results. The children continue.</p>`;
-  return (await show(yesOrNo(`Stop waiting for ${children(open, 'open')}?`, text, answerButton('Stop waiting', 'stop', 'risk')))) !== '';
+export async function askToStopWaiting(job: ListedJobDto, open: number): Promise<boolean> {
+  const text = html`<p>The job runs now, without the results of ${children(open, 'open')}. The children continue.</p>`;
+  return (await show(yesOrNo(`Stop the wait of ${jobName(job)}?`, text, answerButton('Stop waiting', 'stop', 'risk')))) !== '';
 }
 
 /**
@@ -137,12 +139,16 @@ function warningNote({ warning }: Question): TemplateResult | typeof nothing {
 }
 
 function areYouSure(question: Question): TemplateResult {
-  const { verb, total, paused } = question;
-  const targets = jobs(total);
-  const what = verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`;
+  const { verb, total, job, paused } = question;
+  const actionOn = (targets: string) => (verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`);
+  const what = actionOn(jobs(total));
   const text = html`${filterList(question)} ${warningNote(question)}
     <p>${CONSEQUENCES[verb]} ${paused && verb === 'retry' ? pausedNote(paused) : nothing}</p>`;
-  return yesOrNo(`${what}?`, text, answerButton(what, 'all', verb === 'retry' || verb === 'run' ? 'main' : 'risk'));
+  return yesOrNo(
+    `${job ? actionOn(jobName(job)) : what}?`,
+    text,
+    answerButton(what, 'all', verb === 'retry' || verb === 'run' ? 'main' : 'risk'),
+  );
 }
 
 /** Offers each pace as a single click. */

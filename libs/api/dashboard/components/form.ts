@@ -27,6 +27,16 @@ interface Form<Name extends string> {
   readonly alternative?: { readonly label: string; readonly submit: Form<Name>['submit'] };
 }
 
+/** A rejection that the form shows with a link. */
+export class LinkedError extends ApiError {
+  constructor(
+    message: string,
+    readonly link: { readonly label: string; readonly href: string },
+  ) {
+    super(409, 'conflict', message);
+  }
+}
+
 export function invalidField(name: string, problem: string): ApiError {
   return new ApiError(400, 'invalid_argument', problem, { [name]: problem });
 }
@@ -73,12 +83,13 @@ export async function openForm<Name extends string>({ title, text, fields, submi
   const draw = () => {
     if (isClosed) return;
     const isGeneral = failure !== null && !fields.some(({ name }) => problemOf(name));
+    const link = failure instanceof LinkedError ? html` <a href=${failure.link.href}>${failure.link.label}</a>` : nothing;
     render(
       html`<form class="fields" autocomplete="off" spellcheck="false" @submit=${onSubmit}>
         <h1 id="ask-h">${title}</h1>
         ${text ? html`<p>${text}</p>` : nothing} ${fields.map(drawField)}
         <div class="row">
-          ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}</p>` : nothing}
+          ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}${link}</p>` : nothing}
           <button class="b main">${submitLabel}</button>
           ${alternative ? html`<button type="button" class="b" @click=${(event: Event) => onSubmit(event, alternative.submit)}>${alternative.label}</button>` : nothing}
           ${button('Close', () => dialog.close())}

@@ -18,6 +18,10 @@ export function shortId(id: string): string {
   return id.length > 24 ? `…${id.slice(-8)}` : id;
 }
 
+export function jobName({ type, id }: Pick<ListedJobDto, 'type' | 'id'>): string {
+  return `${type} ${shortId(id)}`;
+}
+
 export function errorSummary(message: string): string {
   return maskText(firstLine(message));
 }

@@ -1,19 +1,11 @@
 import type { BulkStepDto, JobDto } from '@orchd/api';
-import { addWarnings, skippedJobsOf, warningTexts, type BulkWarnings } from '@orchd/api/display';
+import { addWarnings, asSeen, skippedJobsOf, warningTexts, type BulkWarnings, type SeenJob } from '@orchd/api/display';
 import { ApiError, call, pathOf, type Query } from '../data/api.js';
 import { jobs } from '../components/format.js';
 import type { Verb } from '../components/states.js';
 
 /** Each step is one update of the progress message. */
 const STEP_MS = 1000;
-/** These errors concern only one job, so the action continues with the others. */
-const REJECTIONS: Readonly<Record<string, string>> = {
-  not_found: 'already deleted',
-  not_dead: 'neither dead nor cancelled',
-  not_finished: 'still running',
-  already_finished: 'already finished',
-  conflict: 'whose payload was removed',
-};
 const WAITS = { group: 'waiting for a slot in a group', children: 'waiting for children', signal: 'waiting for a signal' };
 
 /** How many jobs an action leaves unchanged, by the description of the reason. */
@@ -40,9 +32,9 @@ export interface Limits extends Control {
   readonly onChanged: (ids: readonly string[]) => void;
 }
 
-export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto> {
-  if (verb === 'force') return actOn('cancel', id, { ...query, force: 'true' });
-  return call('POST', `${pathOf('jobs', id)}/${verb}`, query);
+export function actOn(verb: Verb, job: SeenJob, query: Query = {}): Promise<JobDto> {
+  const [route, force] = verb === 'force' ? ['cancel', 'true'] : [verb];
+  return call('POST', `${pathOf('jobs', job.id)}/${route}`, { ...asSeen(verb, job), ...query, force });
 }
 
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */
@@ -86,33 +78,26 @@ export async function actOnMatches(
   }
 }
 
-/**
- * Applies an action to the rows that the user has ticked, which are at most one page. The jobs that it leaves are added to `skipped`.
- *
- * @param areWaiting whether the list shows only waiting jobs, in which case a cancellation skips those that have started since
- */
-export async function actOnIds(
+/** Applies an action to the rows that the user has ticked, which are at most one page. The jobs that it leaves are added to `skipped`. */
+export async function actOnRows(
   verb: Verb,
-  ids: readonly string[],
+  rows: readonly SeenJob[],
   skipped: Skipped,
   { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
-  areWaiting: boolean,
 ): Promise<void> {
-  const sparesStarted = verb === 'cancel' && areWaiting;
-  const rejections = sparesStarted ? { ...REJECTIONS, conflict: 'no longer waiting' } : REJECTIONS;
-  const query: Query = sparesStarted ? { state: 'delayed,ready' } : verb === 'run' ? { keep_waiting: 'true' } : {};
+  const query: Query = verb === 'run' ? { keep_waiting: 'true' } : {};
   let done = 0;
-  for (const id of ids.slice(0, limit)) {
+  for (const row of rows.slice(0, limit)) {
     if (signal.aborted) return;
     try {
-      const job = await actOn(verb, id, query);
-      onChanged([id]);
+      const job = await actOn(verb, row, query);
+      onChanged([row.id]);
       if (verb !== 'run' || job.waits_for === undefined) onProgress(++done);
       else addSkipped(skipped, WAITS[job.waits_for], 1);
     } catch (error) {
-      const reason = error instanceof ApiError ? rejections[error.code] : undefined;
-      if (reason === undefined) throw error;
-      addSkipped(skipped, reason, 1);
+      // These errors concern only one job, so the action continues with the others.
+      if (!(error instanceof ApiError) || (error.status !== 404 && error.status !== 409)) throw error;
+      addSkipped(skipped, error.status === 404 ? 'already deleted' : 'that changed in the meantime', 1);
     }
     if (perSecond !== Infinity) await pause(1000 / perSecond);
   }

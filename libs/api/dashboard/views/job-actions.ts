@@ -1,8 +1,8 @@
-import type { ErrorGroupDto, JobDto } from '@orchd/api';
+import type { ErrorGroupDto, JobDto, ListedJobDto } from '@orchd/api';
 import { asCounted, isCleaningUp, KEPT_TIME_NOTE, maskText, noticeText, warningTexts } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
-import { actOn, actOnIds, actOnMatches, addSkipped, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
+import { actOn, actOnMatches, actOnRows, addSkipped, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
 import { MAX_FAMILY_RETRY, offerToRetryParents, planRetry, retriedText } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
@@ -87,21 +87,16 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
   return confirmAndAct({ verb, ...plan, warning, filter, paused }, (limits) => actOnMatches(verb, confirmed, limits));
 }
 
-export async function actOnSelected(
-  verb: Verb,
-  selected: readonly Pick<JobDto, 'id' | 'pending_run_of'>[],
-  address: Address,
-  paused?: string,
-): Promise<boolean> {
+export async function actOnSelected(verb: Verb, selected: readonly ListedJobDto[], address: Address, paused?: string): Promise<boolean> {
   const skipped: Skipped = new Map();
   const hasOnlyRuns = selected.every((job) => job.pending_run_of);
-  const included = selected.filter((job) => hasOnlyRuns || !job.pending_run_of).map(({ id }) => id);
+  const included = selected.filter((job) => hasOnlyRuns || !job.pending_run_of);
   for (const { pending_run_of: name } of selected) if (name && !hasOnlyRuns) addSkipped(skipped, `of the schedule ${name}`, 1);
-  const [aboutRuns = ''] = hasOnlyRuns ? warningTexts({ scheduled_runs: included }, jobs) : [];
+  const [aboutRuns = ''] = hasOnlyRuns ? warningTexts({ scheduled_runs: included.map(({ id }) => id) }, jobs) : [];
   const warning = withKeptTimeNote(aboutRuns, verb, address.state);
-  const ids = verb === 'retry' ? await planRetry(included, address, skipped) : included;
-  const areWaiting = address.state === 'ready' || address.state === 'delayed';
-  return confirmAndAct({ verb, total: ids.length, skipped, paused, warning }, (limits) => actOnIds(verb, ids, skipped, limits, areWaiting));
+  const rows = verb === 'retry' ? await planRetry(included, address, skipped) : included;
+  const question = { verb, total: rows.length, job: rows.length === 1 ? rows[0] : undefined, skipped, paused, warning };
+  return confirmAndAct(question, (limits) => actOnRows(verb, rows, skipped, limits));
 }
 
 function withKeptTimeNote(warning: string, verb: Verb, state: Query[string]): string {
@@ -156,13 +151,13 @@ function progress(textOf: (count: number) => string): Control {
   return { signal: stop.signal, onProgress };
 }
 
-type OneJob = Pick<JobDto, 'id' | 'waits_for' | 'child_counts' | 'state' | 'clean_up' | 'no_retry'>;
+type OneJob = ListedJobDto & Pick<JobDto, 'child_counts' | 'no_retry'>;
 
 export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   const query = await confirmOne(verb, job);
   if (query === null) return;
   if (query.children) toast('Cancelling the job and its children…', undefined, true);
-  const changed = await actOn(verb, job.id, query);
+  const changed = await actOn(verb, job, query);
   if (verb === 'cancel' && isCleaningUp(changed)) toast(noticeText(changed)!);
   else if (changed.waits_for !== undefined && verb !== 'delete') toast(STILL_WAITING[changed.waits_for]);
   else if (verb === 'retry') toast(retriedText('Retried 1 job', changed));
@@ -177,10 +172,10 @@ async function confirmOne(verb: Verb, job: OneJob): Promise<Query | null> {
   if (verb === 'retry' && !job.no_retry) return {};
   if (verb === 'run') {
     if (job.waits_for !== 'children') return { keep_waiting: 'true' };
-    return (await askToStopWaiting(open)) ? {} : null;
+    return (await askToStopWaiting(job, open)) ? {} : null;
   }
   const warning = verb === 'retry' || (job.clean_up && job.state !== 'cancelled') ? noticeText(job) : undefined;
-  if (verb !== 'cancel' || open === 0) return (await ask({ verb, total: 1, warning })) && {};
-  const choice = await askToCancelParent(open);
+  if (verb !== 'cancel' || open === 0) return (await ask({ verb, total: 1, job, warning })) && {};
+  const choice = await askToCancelParent(job, open);
   return choice && { children: choice.children ? 'true' : undefined };
 }

@@ -13,7 +13,7 @@ import {
   type TemplateResult,
 } from '../components/elements.js';
 import { conditionsOf, editFilters } from '../components/filters.js';
-import { clock, count, dateTime, duration, errorSummary, hasExpired, jobs, shortId } from '../components/format.js';
+import { clock, count, dateTime, duration, errorSummary, hasExpired, jobName, jobs, shortId } from '../components/format.js';
 import {
   isState,
   isWaitReason,
@@ -60,7 +60,7 @@ export function keepRows(shown: Rows | null, latest: Found, address: Address): R
 
 export interface ListActions {
   readonly search: (text: string, queue: string, inPayloads: boolean) => void;
-  readonly select: (ids: readonly string[], isSelected: boolean) => void;
+  readonly select: (jobs: readonly ListedJobDto[], isSelected: boolean) => void;
   readonly selectAll: () => void;
   readonly clear: () => void;
   readonly showNewer: () => void;
@@ -68,7 +68,8 @@ export interface ListActions {
 }
 
 export interface Selection {
-  readonly ids: ReadonlySet<string>;
+  /** The rows by ID, as they were when the user ticked them. An action applies only to jobs that have not changed since. */
+  readonly ticked: ReadonlyMap<string, ListedJobDto>;
   /** Whether all matching jobs are selected, including those on other pages. */
   readonly isAll: boolean;
 }
@@ -172,23 +173,21 @@ function tabCount(stats: StatsDto, state: State, waits: string | undefined): num
 
 const RUNS_AFTER = { time: null, group: null, children: 'after its children', signal: 'after a signal' };
 
-function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Selection, actions: ListActions): TemplateResult {
+function table(data: PageData, { jobs: shown, gone }: Rows, { ticked, isAll }: Selection, actions: ListActions): TemplateResult {
   const { address, now } = data;
   const { isSortedById } = data.found;
   const state = isState(address.state) ? address.state : undefined;
   const isOldestFirst = address.order === 'oldest';
-  const all = shown.map(({ id }) => id);
-  const isChecked = isAll || all.every((id) => ids.has(id));
-  const checkbox = (label: string, selects: readonly string[], checked: boolean) => {
+  const isChecked = isAll || shown.every(({ id }) => ticked.has(id));
+  const checkbox = (label: string, selects: readonly ListedJobDto[], checked: boolean) => {
     const change = (event: Event) => actions.select(selects, (event.target as HTMLInputElement).checked);
     return html`<input type="checkbox" aria-label=${label} .checked=${checked} @change=${change} />`;
   };
   const row = (job: ListedJobDto) => {
     // The list of all states shows when each job was added.
     const at = state === undefined && !address.retrying ? job.created_at : stateTimestamp(job, now);
-    const name = `${job.type} ${shortId(job.id)}`;
     return html`<tr class="${job.id === address.job ? 'open' : ''} ${gone.has(job.id) ? 'gone' : ''}">
-      ${mayOperate() ? html`<td class="pick">${checkbox(`Select ${name}`, [job.id], isAll || ids.has(job.id))}</td>` : nothing}
+      ${mayOperate() ? html`<td class="pick">${checkbox(`Select ${jobName(job)}`, [job], isAll || ticked.has(job.id))}</td>` : nothing}
       <td class="lead">
         ${state === undefined ? jobMark(job, screenReaderText) : nothing}<a href=${linkTo(withJob(address, job.id))} title=${job.type}
           >${job.type}</a
@@ -214,7 +213,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
     </caption>
     <thead>
       <tr>
-        ${mayOperate() ? html`<th class="pick">${checkbox('Select all on this page', all, isChecked)}</th>` : nothing}
+        ${mayOperate() ? html`<th class="pick">${checkbox('Select all on this page', shown, isChecked)}</th>` : nothing}
         <th class="lead">Job</th>
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>
@@ -266,12 +265,12 @@ function pages(address: Address, { next_cursor: next }: JobPageDto, { jobs: show
 function selectionBar(
   { address, stats, found }: PageData,
   rows: Rows,
-  { ids, isAll }: Selection,
+  { ticked, isAll }: Selection,
   actions: ListActions,
 ): TemplateResult | typeof nothing {
-  if (ids.size === 0 && !isAll) return nothing;
+  if (ticked.size === 0 && !isAll) return nothing;
   // The server skips the jobs whose clean-up rules an action out. Forcing all matches would also hit jobs that are not cleaning up.
-  const allowed = rows.jobs.filter(({ id }) => ids.has(id)).map((job) => verbsOf(isAll ? { ...job, clean_up: undefined } : job));
+  const allowed = [...ticked.values()].map((job) => verbsOf(isAll ? { ...job, clean_up: undefined } : job));
   if (isAll && isState(address.state)) allowed.push((address.waits ?? 'time') !== 'time' ? ['cancel'] : VERBS[address.state]);
   // An action on all states covers only the states that it applies to, which its confirmation lists.
   const isMixed = isAll && !isState(address.state);
@@ -282,9 +281,9 @@ function selectionBar(
   const total = isCounted && stats ? count(tabCount(stats, address.state, address.waits)) : '';
   const hasMore = found.next_cursor !== null || address.cursor !== undefined;
   const allowsBulk = !address.payload && (isState(address.state) || isNarrowed(address));
-  const canTakeAll = !isAll && allowsBulk && hasMore && ids.size >= rows.jobs.length;
+  const canTakeAll = !isAll && allowsBulk && hasMore && ticked.size >= rows.jobs.length;
   return html`<div class="picked row">
-    <b>${isAll ? `All ${total} matching jobs selected`.replace('  ', ' ') : `${count(ids.size)} selected`}</b>
+    <b>${isAll ? `All ${total} matching jobs selected`.replace('  ', ' ') : `${count(ticked.size)} selected`}</b>
     ${canTakeAll ? button(`Select all ${total} matching jobs`.replace('  ', ' '), actions.selectAll) : nothing}
     ${button('Clear', actions.clear)}
     <div class="row">

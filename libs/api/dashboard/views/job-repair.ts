@@ -1,11 +1,11 @@
 // Repairs that go beyond a plain retry: editing a payload, starting over, cancelling a dead job, and retrying dead parents.
-import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orchd/api';
-import { escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
+import type { AcceptedJobDto, JobDto, JobPageDto, ListedJobDto, RetryPreviewDto, SavedPageDto } from '@orchd/api';
+import { asSeen, escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
-import { invalidField, openForm, type Field } from '../components/form.js';
+import { invalidField, LinkedError, openForm, type Field } from '../components/form.js';
 import { parseJson } from '../data/parse-json.js';
-import { dateTime, jobs } from '../components/format.js';
+import { dateTime, jobName, jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
 import { ApiError, call, pathOf } from '../data/api.js';
 import type { OpenJob } from '../data/page-data.js';
@@ -26,29 +26,42 @@ export function retriedText(confirmation: string, { state, waits_for: waitsFor, 
 }
 
 /** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
-export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
+export async function editAndRetry(shown: OpenJob): Promise<void> {
+  const { id, timeline } = shown;
   // The panel's copy of the job is masked, so the job is read again.
   const job = await call<JobDto>('GET', pathOf('jobs', id));
+  let stored = job;
   const hasSavedWork = !job.clean_up && (job.child_counts !== undefined || (await stepsOf(id)).length > 0);
   const retried: string[] = [];
   await openForm({
-    title: `Edit and retry ${job.type}`,
+    title: `Edit and retry ${jobName(job)}`,
     text: `${noticeText(job) ?? ''} The new payload replaces the old one, and the job starts again with all of its attempts. ${hasSavedWork ? savedWorkNote({ ...job, timeline }) : ''}`,
     fields: [payloadField(job)],
     submitLabel: 'Save and retry',
     async submit({ payload }) {
-      const change = changeOf(job, payload);
-      if (change) await call('PATCH', pathOf('jobs', id), {}, change);
-      const changed = await actOn('retry', id);
+      const change = changeOf(stored, payload);
+      await assertSamePayload(stored, change);
+      if (change) stored = await call<JobDto>('PATCH', pathOf('jobs', id), asSeen('update', shown), change);
+      const changed = await actOn('retry', shown).catch((error: unknown) => {
+        if (stored !== job && error instanceof Error) error.message = `The payload was saved, but the retry failed: ${error.message}`;
+        throw error;
+      });
       retried.push(id);
-      toast(retriedText(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged', changed));
+      toast(retriedText(stored !== job ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged', changed));
     },
     alternative:
       hasSavedWork && !job.parent
-        ? { label: 'Start over', submit: ({ payload }) => startOver(id, changeOf(job, payload) ?? {}) }
+        ? { label: 'Start over', submit: ({ payload }) => startOver(shown, changeOf(stored, payload) ?? {}) }
         : undefined,
   });
   await offerToRetryParents(retried);
+}
+
+/** An edit changes neither the state nor the epoch. The job may already have the new payload, if the response to a save was lost. */
+async function assertSamePayload({ id, payload }: JobDto, change: { payload: unknown } | null): Promise<void> {
+  const current = JSON.stringify((await call<JobDto>('GET', pathOf('jobs', id))).payload);
+  if (current === JSON.stringify(payload) || current === JSON.stringify(change?.payload)) return;
+  throw new ApiError(409, 'conflict', 'The payload has been changed in the meantime. Open this form again to see it.');
 }
 
 function payloadField(job: JobDto): Field<'payload'> {
@@ -69,12 +82,12 @@ export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> 
   const { forgets, keeps } = await call<RetryPreviewDto>('GET', path, { from });
   const retried: string[] = [];
   await openForm({
-    title: `Retry ${job.type} from a step`,
+    title: `Retry ${jobName(job)} from a step`,
     text: `${noticeText(job) ?? ''} ${forgottenStepsText(forgets, keeps)}`,
     fields: [],
     submitLabel: 'Forget and retry',
     async submit() {
-      await call('POST', path, { from });
+      await actOn('retry', job, { from });
       retried.push(job.id);
       toast('Retried the job from that step');
     },
@@ -82,27 +95,30 @@ export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> 
   await offerToRetryParents(retried);
 }
 
-export function askToStartOver({ id, type, timeline, repairs }: OpenJob): Promise<void> {
+export function askToStartOver(job: OpenJob): Promise<void> {
+  const { timeline, repairs } = job;
   const repeated = repairs?.find(({ action }) => action === 'start_over')?.message ?? repeatedStepsText(timeline);
   const text = `This enqueues a fresh copy of the job, and bulk retries then skip this job. ${NEW_KEYS} ${escapeControls(repeated)}`;
-  return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
+  return openForm({ title: `Start ${jobName(job)} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(job, {}) });
 }
 
-export async function askToRunAgain({ id, type, timeline }: OpenJob, mayEdit: boolean): Promise<void> {
+export async function askToRunAgain(shown: OpenJob, mayEdit: boolean): Promise<void> {
+  const { id, timeline } = shown;
   const read = mayEdit ? await call<JobDto>('GET', pathOf('jobs', id)) : null;
   const job = read && JSON.stringify(read.payload).length <= MAX_OFFERED_PAYLOAD ? read : null;
   const text = `This enqueues a copy that repeats all of the job's work, and undoes nothing. ${NEW_KEYS} ${escapeControls(repeatedStepsText(timeline))}`;
-  const submit = ({ payload }: { payload: string }) => startOver(id, { done: true, ...(job && changeOf(job, payload)) });
-  return openForm({ title: `Run ${type} again`, text, fields: job ? [payloadField(job)] : [], submitLabel: 'Run again', submit });
+  const submit = ({ payload }: { payload: string }) => startOver(shown, { done: true, ...(job && changeOf(job, payload)) });
+  return openForm({ title: `Run ${jobName(shown)} again`, text, fields: job ? [payloadField(job)] : [], submitLabel: 'Run again', submit });
 }
 
-export function askToCancelDead({ id, type, child_counts: counts }: OpenJob): Promise<void> {
+export function askToCancelDead(shown: OpenJob): Promise<void> {
+  const counts = shown.child_counts;
   const cancel = async (children?: 'true') => {
-    const job = await actOn('cancel', id, { dead: 'true', children });
+    const job = await actOn('cancel', shown, { dead: 'true', children });
     toast(noticeText(job) ?? (job.state === 'dead' ? 'The job stays dead' : 'Cancelled the job'));
   };
   return openForm({
-    title: `Cancel ${type}`,
+    title: `Cancel ${jobName(shown)}`,
     text: 'If its handler has onCancel, the job cleans up and can no longer be retried.',
     fields: [],
     submitLabel: counts ? 'Cancel with open and dead children' : 'Cancel job',
@@ -111,11 +127,21 @@ export function askToCancelDead({ id, type, child_counts: counts }: OpenJob): Pr
   });
 }
 
-async function startOver(id: string, change: { done?: true; payload?: unknown }): Promise<void> {
-  const copy = await call<AcceptedJobDto>('POST', `${pathOf('jobs', id)}/start-over`, {}, change);
-  location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
+async function startOver(job: JobDto, change: { done?: true; payload?: unknown }): Promise<void> {
   const [outcome, action] = change.done ? ['The job will run again', 'run again'] : ['Started over', 'started over'];
+  const path = `${pathOf('jobs', job.id)}/start-over`;
+  const copy = await call<AcceptedJobDto>('POST', path, asSeen('start-over', job), change).catch(async (error: unknown) => {
+    const existing = error instanceof ApiError && error.code === 'conflict' ? await findCopy(job) : undefined;
+    if (existing === undefined) throw error;
+    const link = { label: 'Open its copy', href: linkTo(withJob(readAddress(location.hash), existing.id)) };
+    throw new LinkedError(`The job has already been ${action}, so nothing was enqueued.`, link);
+  });
+  location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
   toast(copy.created === false ? `The job has already been ${action}. This is its copy.` : `${outcome}. This is the new job.`);
+}
+
+async function findCopy({ id, finished_at: finishedAt }: JobDto): Promise<ListedJobDto | undefined> {
+  return (await unless(400, call<JobPageDto>('GET', 'jobs', { dedupe_key: `start-over:${id}:${finishedAt}`, limit: 1 })))?.jobs[0];
 }
 
 function savedWorkNote({ parent, child_counts: counts, timeline }: OpenJob): string {
@@ -133,17 +159,18 @@ export function parsePayload(text: string, original: string): unknown {
   return payload;
 }
 
-/** Applies the rules of a bulk retry to the rows that the user has ticked. Resolves with the ids to retry, children first. */
-export async function planRetry(ids: readonly string[], address: Address, skipped: Skipped): Promise<string[]> {
-  const found = new Map(await Promise.all(ids.map(async (id) => [id, await find(id)] as const)));
-  const depthOf = (id = '', depth = 0): number => (found.has(id) && depth < ids.length ? depthOf(found.get(id)?.parent, depth + 1) : depth);
-  const retried: string[] = [];
-  for (const [id, job] of found) {
-    const reason = job?.no_retry?.reason;
-    if (reason === undefined || (reason === 'parent_acted' && address.parent)) retried.push(id);
+/** Applies the rules of a bulk retry to the rows that the user has ticked. Resolves with the rows to retry, children first. */
+export async function planRetry(rows: readonly ListedJobDto[], address: Address, skipped: Skipped): Promise<ListedJobDto[]> {
+  const found = new Map(await Promise.all(rows.map(async ({ id }) => [id, await find(id)] as const)));
+  const depthOf = (id = '', depth = 0): number =>
+    found.has(id) && depth < rows.length ? depthOf(found.get(id)?.parent, depth + 1) : depth;
+  const retried: ListedJobDto[] = [];
+  for (const row of rows) {
+    const reason = found.get(row.id)?.no_retry?.reason;
+    if (reason === undefined || (reason === 'parent_acted' && address.parent)) retried.push(row);
     else addSkipped(skipped, SKIP_DESCRIPTIONS[reason], 1);
   }
-  return retried.sort((a, b) => depthOf(b) - depthOf(a));
+  return retried.sort((a, b) => depthOf(b.id) - depthOf(a.id));
 }
 
 /** A dead parent does not continue when its child is retried, so this offers to retry the dead ancestors of the retried jobs too. */
@@ -154,9 +181,9 @@ export async function offerToRetryParents(retried: readonly string[]): Promise<v
   const deadChildren = parents.reduce((sum, { child_counts: counts }) => sum + (counts?.dead ?? 0), 0);
   const included = parents.filter(({ parent }) => parents.some(({ id }) => id === parent)).length;
   if (!(await askToRetryParents(parents, deadChildren - included, waitsAgain.includes(false)))) return;
-  for (const [i, { id }] of parents.entries()) {
-    if (!waitsAgain[i] && !(await childrenFinished(id))) return;
-    await actOn('retry', id);
+  for (const [i, parent] of parents.entries()) {
+    if (!waitsAgain[i] && !(await childrenFinished(parent.id))) return;
+    await actOn('retry', parent);
   }
   toast(parents.length === 1 ? 'Retried the parent' : `Retried ${jobs(parents.length)}, children first`);
 }

@@ -1,10 +1,10 @@
 import type { JobDto, TimelineChildDto, TimelineChildrenDto, TimelineEntryDto } from '@orchd/api';
-import { childLabel, entryText, timelineScale } from '@orchd/api/display';
+import { asSeen, childLabel, entryText, timelineScale } from '@orchd/api/display';
 import { actionButton, button, heading, html, icon, nothing, stateMark, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { openForm } from '../components/form.js';
 import { parseJson } from '../data/parse-json.js';
-import { clock, count, dateTime, duration, errorSummary, fromNow, shortId } from '../components/format.js';
+import { clock, count, dateTime, duration, errorSummary, fromNow, jobName, shortId } from '../components/format.js';
 import { STATES } from '../components/states.js';
 import { linkTo, withJob } from '../data/address.js';
 import { call, newIdempotencyKey, pathOf } from '../data/api.js';
@@ -124,19 +124,19 @@ export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { ac
   if (kind === 'children') return actionButton('Stop waiting…', run);
   if (signal === undefined) return nothing;
   if (!access.scopes.includes('enqueue')) return html`<small>Sending the signal requires the scope <code>enqueue</code>.</small>`;
-  return button('Send signal…', () => perform(() => sendSignal(job.id, signal)), 'main');
+  return button('Send signal…', () => perform(() => sendSignal(job, signal)), 'main');
 }
 
-function sendSignal(id: string, name: string): Promise<void> {
+function sendSignal(job: JobDto, name: string): Promise<void> {
   const headers = newIdempotencyKey();
   return openForm({
-    title: `Send the signal ${name}`,
+    title: `Send the signal ${name} to ${jobName(job)}`,
     text: 'The job continues with this value. A signal cannot be taken back.',
     fields: [{ name: 'value', label: 'Value', value: '', rows: 4, hint: 'JSON, or empty for no value' }],
     submitLabel: 'Send signal',
     async submit({ value }) {
-      const path = `${pathOf('jobs', id)}/signals/${encodeURIComponent(name)}`;
-      await call('POST', path, {}, value === '' ? undefined : parseJson('value', value), headers);
+      const path = `${pathOf('jobs', job.id)}/signals/${encodeURIComponent(name)}`;
+      await call('POST', path, asSeen('signal', job), value === '' ? undefined : parseJson('value', value), headers);
       toast(`Sent the signal ${name}`);
     },
   });

@@ -50,7 +50,7 @@ it('frees the slot of a blocked group in the last step', async () => {
 it('cancels a single job only in the given states', async () => {
   await api.app.get(StorageAdapter).claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000 });
   expect(await post('/jobs/m1000/cancel?state=delayed,ready')).toMatchObject({ status: 409, body: { code: 'conflict' } });
-  expect(await post('/jobs/m1001/cancel?state=ready&dead=true')).toMatchObject({ status: 400 });
+  expect(await post('/jobs/m1001/cancel?state=dead&dead=true')).toMatchObject({ status: 409 });
   expect(await post('/jobs/m1001/cancel?state=delayed,ready')).toMatchObject({ status: 200, body: { state: 'cancelled' } });
 });
 

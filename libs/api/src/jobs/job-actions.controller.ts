@@ -1,11 +1,12 @@
 import { Get, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
-import { InvalidArgumentError, OrchdError, type JobState } from '@orchd/storage/core';
+import { OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
+import { assertAsSeen, CHANGED, statesOf } from './job-conditions.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto } from './job.dto.js';
-import { CancelJobQueryDto, RetryJobQueryDto, RetryPreviewQueryDto, RunJobQueryDto } from './query.dto.js';
+import { CancelJobQueryDto, JobConditionsQueryDto, RetryJobQueryDto, RetryPreviewQueryDto, RunJobQueryDto } from './query.dto.js';
 import type { RetryPreviewDto } from './timeline.dto.js';
 import type { HttpReply, HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -14,7 +15,6 @@ import { toAcceptedJobDto, toJobDto } from './job-responses.js';
 import { assertValid } from '../validation/check.js';
 
 const NOT_FOUND = { 404: 'The job does not exist.' };
-const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.' };
 const RETRY = {
   200: 'The job. It is `delayed` if it has to wait for its `run_at`, its children or a slot in its group.',
   ...NOT_FOUND,
@@ -33,13 +33,14 @@ const START_OVER = {
 };
 const RUN = {
   200: 'The job. It is unchanged if it was already ready or running. If it has `waits_for`, it has not been started.',
-  ...FINISHED,
+  ...NOT_FOUND,
+  409: '`already_finished`: the job has finished.',
 };
 const CANCEL = {
   200: 'The job was cancelled.',
   202: 'The job is running and was asked to stop, or it has to clean up first.',
   ...NOT_FOUND,
-  409: '`already_finished`: the job has finished. `conflict`: the job is not in `state`, or the dead job was started over or emptied, or its parent has acted on its failure.',
+  409: '`already_finished`: the job has finished. `conflict`: the dead job was started over or emptied, or its parent has acted on its failure.',
 };
 const UPDATE = {
   200: 'The changed job.',
@@ -47,6 +48,11 @@ const UPDATE = {
   409: '`not_finished`: it is running. `already_finished`: it is done, or it has finished and `run_at` was sent. `conflict`: it was emptied.',
 };
 const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job is running.' };
+
+/** Adds the rejection that all changes share to the responses of a route. */
+function orChanged(responses: Readonly<Record<number, string>>): Record<number, string> {
+  return { ...responses, 409: `${responses[409]} ${CHANGED}` };
+}
 
 @ApiController('jobs', { tag: 'Jobs' })
 export class JobActionsController {
@@ -57,19 +63,21 @@ export class JobActionsController {
 
   /** Change the payload, priority or run time of a job that is waiting, dead or cancelled. */
   @Patch(':id')
-  @Operation({ id: 'updateJob', scope: 'operate', body: JobChangeDto, responses: UPDATE })
+  @Operation({ id: 'updateJob', scope: 'operate', query: JobConditionsQueryDto, body: JobChangeDto, responses: orChanged(UPDATE) })
   async update(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { payload, priority, run_at: runAt } = readBody(JobChangeDto, http);
     await this.#checkPayload(http.params.id, payload);
+    await assertAsSeen(this.queue, http.params.id, readQuery(JobConditionsQueryDto, http));
     return toJobDto(await this.queue.update(http.params.id, { payload, priority, runAt }));
   }
 
   /** Enqueue a fresh copy of a job, without its steps, children and signals. A done job needs `done`. Bulk retries then skip the original. */
   @Post(':id/start-over')
-  @Operation({ id: 'startJobOver', scope: 'operate', body: StartOverDto, responses: START_OVER })
+  @Operation({ id: 'startJobOver', scope: 'operate', query: JobConditionsQueryDto, body: StartOverDto, responses: orChanged(START_OVER) })
   async startOver(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
     const { payload, done } = http.body === undefined ? {} : readBody(StartOverDto, http);
     await this.#checkPayload(http.params.id, payload);
+    await assertAsSeen(this.queue, http.params.id, readQuery(JobConditionsQueryDto, http));
     const copy = await this.queue.startOver(http.params.id, { payload, done });
     reply.status(copy.created ? 201 : 200);
     return { ...toAcceptedJobDto(copy), ...(done && { created: copy.created }) };
@@ -83,10 +91,11 @@ export class JobActionsController {
 
   /** Retry a dead or cancelled job. Its counters are reset to 0. A job that has never started keeps a future `run_at`. */
   @Post(':id/retry')
-  @Operation({ id: 'retryJob', scope: 'operate', query: RetryJobQueryDto, responses: RETRY })
+  @Operation({ id: 'retryJob', scope: 'operate', query: RetryJobQueryDto, responses: orChanged(RETRY) })
   async retry(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { id } = http.params;
-    const { from } = readQuery(RetryJobQueryDto, http);
+    const { from, ...seen } = readQuery(RetryJobQueryDto, http);
+    await assertAsSeen(this.queue, id, seen);
     return toJobDto(await (from === undefined ? this.queue.retry(id) : this.queue.retry(id, { from })));
   }
 
@@ -99,20 +108,23 @@ export class JobActionsController {
 
   /** Run a delayed job now. A job in a group still needs a slot. */
   @Post(':id/run')
-  @Operation({ id: 'runJob', scope: 'operate', query: RunJobQueryDto, responses: RUN })
+  @Operation({ id: 'runJob', scope: 'operate', query: RunJobQueryDto, responses: orChanged(RUN) })
   async runNow(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { id } = http.params;
-    const job = readQuery(RunJobQueryDto, http).keep_waiting === 'true' ? await this.queue.getWithPlaceholders(id) : null;
+    const { keep_waiting: keepsWaiting, ...seen } = readQuery(RunJobQueryDto, http);
+    await assertAsSeen(this.queue, id, seen);
+    const job = keepsWaiting === 'true' ? await this.queue.getWithPlaceholders(id) : null;
     return toJobDto(job?.waitsFor === 'children' || job?.waitsFor === 'signal' ? job : await this.queue.runNow(id));
   }
 
   /** Cancel a job. The job is kept, in the state `cancelled`. */
   @Post(':id/cancel')
-  @Operation({ id: 'requestJobCancellation', scope: 'operate', query: CancelJobQueryDto, responses: CANCEL })
+  @Operation({ id: 'requestJobCancellation', scope: 'operate', query: CancelJobQueryDto, responses: orChanged(CANCEL) })
   async cancel(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    const { children, force, dead, state } = readQuery(CancelJobQueryDto, http);
-    if (state && dead === 'true') throw new InvalidArgumentError('state', 'cannot be combined with dead');
-    const states = state?.split(',') as JobState[] | undefined;
+    const { children, force, dead, ...seen } = readQuery(CancelJobQueryDto, http);
+    // Unless the job is dead, `cancel` checks the states itself. It does so atomically, and lets a call with `children` be repeated.
+    const states = dead === 'true' ? undefined : statesOf(seen);
+    await assertAsSeen(this.queue, http.params.id, states ? { epoch: seen.epoch } : seen);
     const job = await this.queue.cancel(http.params.id, {
       children: children === 'true',
       force: force === 'true',
@@ -125,10 +137,17 @@ export class JobActionsController {
 
   /** Delete a job that is not running. Its id and its keys can then be used again. */
   @Post(':id/delete')
-  @Operation({ id: 'deleteJob', scope: 'operate', responses: DELETE })
-  async delete(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
-    const job = await this.queue.getWithPlaceholders(params.id);
-    if (job === null || !(await this.queue.delete(params.id))) throw new OrchdError('not_found', `there is no job ${params.id}`);
+  @Operation({ id: 'deleteJob', scope: 'operate', query: JobConditionsQueryDto, responses: orChanged(DELETE) })
+  async delete(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
+    const { id } = http.params;
+    const seen = readQuery(JobConditionsQueryDto, http);
+    await assertAsSeen(this.queue, id, seen);
+    const job = await this.queue.getWithPlaceholders(id);
+    if (job === null || !(await this.queue.deleteInStates(id, statesOf(seen)))) {
+      // The storage also declines if the job has just left the states.
+      await assertAsSeen(this.queue, id, seen);
+      throw new OrchdError('not_found', `there is no job ${id}`);
+    }
     return toJobDto(job);
   }
 }

@@ -229,8 +229,19 @@ export class SavedQueryDto {
   readonly limit?: number;
 }
 
+/** The query parameters with which a change of one job states what its caller saw. The response is 409 if the job differs. */
+export class JobConditionsQueryDto {
+  /** Changes the job only if it is in one of these states, separated by commas. */
+  @Matches(STATE_LIST)
+  readonly state?: string;
+
+  /** Changes the job only if it has this `epoch`, which means that it has not run again. */
+  @IsInteger(0)
+  readonly epoch?: number;
+}
+
 /** The query parameters of `POST /jobs/:id/retry`. */
-export class RetryJobQueryDto {
+export class RetryJobQueryDto extends JobConditionsQueryDto {
   /** Makes a dead job forget this step and all later ones, so that they can run again. A clean-up forgets only this step's failure. */
   @Length(1, LIMITS.key)
   readonly from?: string;
@@ -245,18 +256,14 @@ export class RetryPreviewQueryDto {
 }
 
 /** The query parameters of `POST /jobs/:id/run`. */
-export class RunJobQueryDto {
+export class RunJobQueryDto extends JobConditionsQueryDto {
   /** Leaves the job unchanged if it waits for its children or a signal. By default it stops waiting. */
   @IsIn(['true', 'false'])
   readonly keep_waiting?: 'true' | 'false';
 }
 
 /** The query parameters of `POST /jobs/:id/cancel`. */
-export class CancelJobQueryDto {
-  /** Cancels the job only if it is in one of these states, separated by commas. It cannot be combined with `dead`. */
-  @Matches(STATE_LIST)
-  readonly state?: string;
-
+export class CancelJobQueryDto extends JobConditionsQueryDto {
   /** Also accepts a dead job, and runs its clean-up. With `children`, this includes dead descendants. */
   @IsIn(['true', 'false'])
   readonly dead?: 'true' | 'false';

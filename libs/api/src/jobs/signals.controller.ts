@@ -1,10 +1,14 @@
 import { Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
+import { LIMITS, StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { sendsJson, type HttpReply, type HttpRequest } from '../http/http-message.js';
 import { HttpProblem } from '../http/http-problem.js';
 import { Operation } from '../http/operation.js';
+import { readQuery } from '../validation/dto-check.js';
+import { assertAsSeen, CHANGED } from './job-conditions.js';
 import { idempotencyKey } from './job-headers.js';
+import { JobConditionsQueryDto } from './query.dto.js';
 
 /** The response to a signal. */
 export interface AcceptedSignalDto {
@@ -14,24 +18,35 @@ export interface AcceptedSignalDto {
 
 @ApiController('jobs', { tag: 'Jobs' })
 export class SignalsController {
-  constructor(private readonly queue: QueueService) {}
+  constructor(
+    private readonly queue: QueueService,
+    private readonly storage: StorageAdapter,
+  ) {}
 
   /** Send a signal to a job. The body is its value, which is optional and can be any JSON of up to 64 KiB. */
   @Post(':id/signals/:signal')
   @Operation({
     id: 'signalJob',
     scope: 'enqueue',
+    query: JobConditionsQueryDto,
     anyBody: true,
     idempotencyKey: true,
     responses: {
       200: 'A signal with this name and key was stored before.',
       201: 'The signal is durable.',
       404: 'The job does not exist.',
-      409: '`already_finished`: the job is done or cancelled. `conflict`: it already has 1,000 signals.',
+      409: `\`already_finished\`: the job is done or cancelled. \`conflict\`: it already has 1,000 signals. ${CHANGED}`,
     },
   })
   async signal(@Req() http: HttpRequest<'id' | 'signal'>, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedSignalDto> {
-    const { created } = await this.queue.signal(http.params.id, http.params.signal, valueOf(http), { key: idempotencyKey(http) });
+    const { id, signal: name } = http.params;
+    const key = idempotencyKey(http);
+    await assertAsSeen(this.queue, id, readQuery(JobConditionsQueryDto, http)).catch(async (error: unknown) => {
+      // If this request is a repeat, its own signal has changed the job.
+      const stored = key === undefined ? [] : await this.storage.signals(id, { name, limit: LIMITS.signals, brief: true });
+      if (!stored.some((signal) => signal.key === key)) throw error;
+    });
+    const { created } = await this.queue.signal(id, name, valueOf(http), { key });
     reply.status(created ? 201 : 200);
     return { created };
   }

@@ -7,7 +7,7 @@ import { ownMeta } from '../job/job.js';
 import { assertDecrypted } from '../job/unreadable.js';
 import { awaitedMark } from '../saved/reserved.js';
 import { assertCopyable } from '../saved/copyable.js';
-import { copyKey, markTree } from '../saved/no-retry.js';
+import { copyKey, findCopy, markTree } from '../saved/no-retry.js';
 
 /** The options of `QueueService.startOver`. */
 export interface StartOverOptions {
@@ -59,9 +59,10 @@ async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: str
     dedupeKey: copyKey(job),
     fingerprint,
   };
-  const [outcome] = await storage.enqueue([copy]).catch((error: unknown) => {
+  const [outcome] = await storage.enqueue([copy]).catch(async (error: unknown) => {
     if (!hasCode(error, 'conflict')) throw error;
-    const message = `job ${job.id} has already been started over with another payload. That copy has the dedupe key ${copy.dedupeKey}`;
+    const existing = await findCopy(storage, job);
+    const message = `job ${job.id} has already been started over with another payload${existing ? `. Its copy is job ${existing}` : ''}`;
     throw new OrchdError('conflict', message, { cause: error });
   });
   await markTree(storage, job, { reason: 'started_over', copy: outcome!.id }).catch((cause: unknown) => {

@@ -74,15 +74,21 @@ async function markChildren(
 
 /** Resolves with the facts about the job itself, newest first. The copy's key and the parent's value stand in for a missing signal. */
 export async function readNoRetry(storage: StorageAdapter, job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
-  const { signals, filters } = storage.capabilities;
+  const { signals } = storage.capabilities;
   const marks = signals ? await readSignals(storage, job.id, { name: NO_RETRY_SIGNAL, limit: LIMITS.signals }) : [];
   if (marks.length > 0) return marks.map(({ text }) => Object(parseStored(text)) as NoRetry).reverse();
   if (job.state === 'done') return [];
   if (parent) return actedOnFacts(storage, job, await readActedOn(storage, job, parent));
+  const copy = await findCopy(storage, job);
+  return copy === undefined ? [] : [{ reason: 'started_over', copy }];
+}
+
+/** Resolves with the id of the copy that the job got after it last finished. */
+export async function findCopy(storage: StorageAdapter, job: JobRecord): Promise<string | undefined> {
   // Without `filters`, each lookup would have to read all jobs.
-  if (!filters || job.finishedAt === null) return [];
+  if (!storage.capabilities.filters || job.finishedAt === null) return undefined;
   const { jobs } = await storage.list({ dedupeKey: copyKey(job), limit: 1, brief: true });
-  return jobs.filter(({ dedupeKey }) => dedupeKey === copyKey(job)).map(({ id }) => ({ reason: 'started_over', copy: id }));
+  return jobs.find(({ dedupeKey }) => dedupeKey === copyKey(job))?.id;
 }
 
 /** Resolves with the text that the parent has saved, if any. All children with the same `actedOnKey` share it. */
