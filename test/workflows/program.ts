@@ -1,7 +1,7 @@
 // A handler as data: how it is generated, printed and made smaller. interpreter.mjs runs it.
 import type { SeededRandom } from '../harness/seeded-random.js';
 
-const COMBINATORS = ['all', 'allSettled', 'race', 'any'] as const;
+export const COMBINATORS = ['all', 'allSettled', 'race', 'any'] as const;
 
 /** A `flaky` step fails in its first attempt. A `broken` step or child fails until the operator has repaired it. */
 export type Statement = { readonly id: string } & (
