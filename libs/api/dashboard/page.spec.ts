@@ -5,7 +5,7 @@ import { timingOf, type Draft } from './data/schedule-draft.js';
 import { toChanges } from './views/audit.js';
 import { findFailureStart } from './components/charts.js';
 import { groupJobs } from './views/job-actions.js';
-import { parsePayload } from './views/job-repair.js';
+import { parseJson } from './data/parse-json.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, NOTHING_YET, type FetchPage } from './data/job-search.js';
 import { allClear, endingsLine, findProblems, unlistedDeaths, type Facts } from '@orchd/api/problems';
@@ -270,10 +270,14 @@ it('reads back every setting that it writes, and rejects other text by field', (
   }
 });
 
+it.each(['{"id":9007199254740993}', '[1e999]', '[1e-999]', '{"to":"a","to":"b"}'])('rejects %s, which would lose a value', (json) => {
+  expect(() => parseJson('payload', json)).toThrow('A value would be lost');
+});
+
 it('rejects a payload with a mask that the stored payload does not have', () => {
-  expect(() => parsePayload('{"card":"[redacted]"}', '{"card":"4242"}')).toThrow('stands for a hidden value');
-  expect(() => parsePayload('{"url":"http://a:\\u005bsecret]@b"}', '{}')).toThrow('stands for a hidden value');
-  expect(parsePayload('{"title":"[secret]","to":2}', '{"title":"[secret]"}')).toEqual({ title: '[secret]', to: 2 });
+  expect(() => parseJson('payload', '{"card":"[redacted]"}', { card: '4242' })).toThrow('stands for a hidden value');
+  expect(() => parseJson('payload', '{"url":"http://a:\\u005bsecret]@b"}')).toThrow('stands for a hidden value');
+  expect(parseJson('payload', '{"title":"[secret]","to":2}', { title: '[secret]' })).toEqual({ title: '[secret]', to: 2 });
 });
 
 it('shows the steps of a bulk action as one change', () => {

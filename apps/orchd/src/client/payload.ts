@@ -1,4 +1,4 @@
-import { findRoundedInteger } from '@orchd/api/display';
+import { findJsonLoss } from '@orchd/api/display';
 import { UsageError } from '../cli/command-error.js';
 import { decode, REPLACEMENT_CHARACTER } from '../cli/input.js';
 import { warn } from '../cli/output.js';
@@ -6,10 +6,6 @@ import { warn } from '../cli/output.js';
 export const PAYLOAD_HELP = 'JSON, or - to read it from standard input';
 const TEXT_ADVICE = `. Write a string as '"text"', and read a file with - < FILE`;
 
-/** Matches the tokens of valid JSON that matter here: a string (with its colon if it is a key), a number or a brace. */
-const TOKENS = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|-?\d[\d.eE+-]*|[{}]/g;
-/** A double that is printed with this many significant digits is read back unchanged. */
-const DOUBLE_DIGITS = 17;
 /** This leaves room for the largest request, even if it is indented or in UTF-16. */
 const MAX_INPUT_MIB = 64;
 
@@ -58,37 +54,7 @@ export async function parsePayload(text: string, name = 'payload', textAdvice = 
     const advice = /^\s*[\p{L}]/u.test(json) ? textAdvice : '';
     throw new UsageError(`${name}: ${jsonMistake(json)}${advice}`, { cause: error });
   }
-  checkNothingIsLost(json, name);
+  const loss = findJsonLoss(json, (value) => warn(`${name}: a number is rounded to ${value}; send it as a string to keep it`));
+  if (loss) throw new UsageError(`${name}: ${loss}`);
   return payload;
-}
-
-/** `JSON.parse` silently rounds numbers and keeps only the last value of a repeated key. */
-function checkNothingIsLost(json: string, name: string): void {
-  const rounded = findRoundedInteger(json);
-  if (rounded) throw doesNotFit(name, rounded.literal, rounded.path);
-  const keysOfOpenObjects: Set<string>[] = [];
-  for (const [token, string, colon] of json.matchAll(TOKENS)) {
-    if (token === '{') keysOfOpenObjects.push(new Set());
-    else if (token === '}') keysOfOpenObjects.pop();
-    else if (string === undefined) checkNumber(token, name);
-    else if (colon !== undefined) {
-      const keys = keysOfOpenObjects.at(-1)!;
-      const key = JSON.parse(string) as string;
-      if (keys.has(key)) throw new UsageError(`${name}: the key ${string} appears twice in one object`);
-      keys.add(key);
-    }
-  }
-}
-
-function checkNumber(literal: string, name: string): void {
-  const value = Number(literal);
-  const digits = literal.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
-  if (!Number.isFinite(value) || (value === 0 && digits !== '')) throw doesNotFit(name, literal);
-  if (digits.length > DOUBLE_DIGITS && literal.includes('.'))
-    warn(`${name}: a number is rounded to ${value}; send it as a string to keep it`);
-}
-
-function doesNotFit(name: string, literal: string, path = ''): UsageError {
-  const field = path === '' ? 'it' : JSON.stringify(path);
-  return new UsageError(`${name}: the number ${literal.slice(0, 40)} does not fit in a double; send ${field} as a string`);
 }

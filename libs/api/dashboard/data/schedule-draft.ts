@@ -59,7 +59,7 @@ export function requestOf(draft: Draft, before: ScheduleDto | null): ScheduleReq
   return {
     type,
     queue: queue || undefined,
-    payload: payload === '' ? undefined : parseJson('payload', payload),
+    payload: payload === '' ? undefined : parseJson('payload', payload, before?.payload),
     overlap: draft.overlap === 'skip' ? 'skip' : undefined,
     priority: wholeNumber(draft, 'priority'),
     max_runs: wholeNumber(draft, 'max_runs'),

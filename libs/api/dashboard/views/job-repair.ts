@@ -3,7 +3,7 @@ import type { AcceptedJobDto, JobDto, JobPageDto, ListedJobDto, RetryPreviewDto,
 import { asSeen, escapeControls, forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
-import { invalidField, LinkedError, openForm, type Field } from '../components/form.js';
+import { LinkedError, openForm, type Field } from '../components/form.js';
 import { parseJson } from '../data/parse-json.js';
 import { dateTime, jobName, jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
@@ -11,8 +11,6 @@ import { ApiError, call, pathOf } from '../data/api.js';
 import type { OpenJob } from '../data/page-data.js';
 import { actOn, addSkipped, pause, type Skipped } from './bulk.js';
 
-/** What the API and the dashboard show in place of a hidden value. */
-const MASKS = ['[redacted]', '[secret]'];
 /** Finding the parents takes one request per retried job. */
 export const MAX_FAMILY_RETRY = 50;
 /** A browser needs seconds to lay out a field with a longer payload. */
@@ -72,9 +70,8 @@ function payloadField(job: JobDto): Field<'payload'> {
 
 /** An unchanged payload is not sent, because enqueue middleware would transform it a second time. */
 function changeOf(job: JobDto, text: string): { payload: unknown } | null {
-  const original = JSON.stringify(job.payload);
-  const payload = parsePayload(text, original);
-  return JSON.stringify(payload) === original ? null : { payload };
+  const payload = parseJson('payload', text, job.payload);
+  return JSON.stringify(payload) === JSON.stringify(job.payload) ? null : { payload };
 }
 
 export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> {
@@ -149,14 +146,6 @@ function savedWorkNote({ parent, child_counts: counts, timeline }: OpenJob): str
   if (parent) return `${kept} To repeat them, start its parent over, which also repeats the parent's steps and other children.`;
   const open = counts?.open ? ' Its open children continue.' : '';
   return `${kept} "Start over" enqueues a fresh copy with this payload instead, and bulk retries then skip this job.${open} ${repeatedStepsText(timeline)}`;
-}
-
-/** Rejects a mask that the stored payload does not contain, such as one that was pasted from the panel or from a reader's copy. */
-export function parsePayload(text: string, original: string): unknown {
-  const payload = parseJson('payload', text);
-  const pasted = MASKS.find((mask) => JSON.stringify(payload).split(mask).length > original.split(mask).length);
-  if (pasted) throw invalidField('payload', `${pasted} stands for a hidden value. Replace it with the real value.`);
-  return payload;
 }
 
 /** Applies the rules of a bulk retry to the rows that the user has ticked. Resolves with the rows to retry, children first. */

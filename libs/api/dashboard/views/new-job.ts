@@ -4,7 +4,7 @@ import { invalidField, openForm } from '../components/form.js';
 import { linkTo } from '../data/address.js';
 import { call, newIdempotencyKey } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
-import { parsePayload } from './job-repair.js';
+import { parseJson } from '../data/parse-json.js';
 
 const BUILT_IN_TYPES = 'cpu,http,simulated';
 const MAX_TYPES = 12;
@@ -29,7 +29,7 @@ function askForJob({ processes }: PageData): Promise<void> {
     submitLabel: 'Enqueue',
     async submit({ type, payload, queue }) {
       if (type === '') throw invalidField('type', 'Enter the type of the job.');
-      const job = { type, payload: payload === '' ? undefined : parsePayload(payload, ''), queue: queue || undefined };
+      const job = { type, payload: payload === '' ? undefined : parseJson('payload', payload), queue: queue || undefined };
       const { id } = await call<AcceptedJobDto>('POST', 'jobs', {}, job, headers);
       location.hash = linkTo({ view: 'jobs', job: id });
       toast('Enqueued the job');

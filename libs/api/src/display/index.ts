@@ -13,6 +13,7 @@ export {
   SKIP_DESCRIPTIONS,
   waitText,
 } from './job-wording.js';
+export { findJsonLoss } from './json-loss.js';
 export { keysText } from './key-wording.js';
 export { escapeControls, headerSecrets, maskerFor, maskJob, maskMeta, maskText } from './masking.js';
 export { findRoundedInteger } from './rounded-integer.js';
