@@ -149,7 +149,7 @@ class ScheduleForm {
       ${this.#field('payload', 'Payload', this.#maskedPayload === null ? 'JSON, or leave empty.' : button('Show credentials and edit', this.#revealPayload, 'bare'))}
       <div class="pair">
         ${this.#field('priority', 'Priority', '0 to 9, where 9 runs first. Leave empty for 5.')}
-        ${this.#field('max_runs', 'Maximum runs', schedule?.run_count === undefined ? 'Leave empty for no limit.' : `Runs so far: ${schedule.run_count}.`)}
+        ${this.#field('max_runs', 'Maximum runs', schedule?.run_count === undefined ? 'Leave empty for no limit.' : `Runs so far: ${schedule.run_count}. Changing when it runs, its start, its type or its payload restarts the count.`)}
       </div>
       <div class="pair">
         <div>

@@ -223,6 +223,16 @@ describe('A stored schedule', () => {
     },
   );
 
+  it.each([{ priority: 9 }, { maxAttempts: 2 }, { queue: 'default' }, { meta: { owner: 'ada' } }])(
+    'stays finished after a change of %j',
+    async (change) => {
+      const schedules = await start();
+      await schedules.put('a', { ...HOURLY, maxRuns: 2 });
+      await pass(HOUR, 2);
+      expect(await schedules.put('a', { ...HOURLY, maxRuns: 2, ...change })).toMatchObject({ ...change, nextAt: null, runCount: 2 });
+    },
+  );
+
   it('stops after maxRuns, in any number of processes, and continues if the limit is raised', async () => {
     const [schedules] = [await start(), await start()];
     await schedules.put('a', { ...HOURLY, maxRuns: 2 });

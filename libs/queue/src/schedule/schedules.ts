@@ -125,9 +125,9 @@ export class Schedules {
   }
 
   /**
-   * Creates or replaces a schedule. A paused schedule stays paused. Changing its job or its timing, except for `endAt`, restarts the count for
-   * `maxRuns`. Repeating a request changes nothing, regardless of `ifVersion`. `strict` applies only to a new or changed timing.
-   * Rejects with `invalid_argument` or `conflict`.
+   * Creates or replaces a schedule. A paused schedule stays paused. Changing its type, its payload or its timing, except for `endAt`, restarts
+   * the count for `maxRuns`. Repeating a request changes nothing, regardless of `ifVersion`. `strict` applies only to a new or changed
+   * timing. Rejects with `invalid_argument` or `conflict`.
    */
   async put<P, T extends string = string>(
     name: string,
@@ -149,8 +149,7 @@ export class Schedules {
       const keepsTiming = old !== null && isSameTiming(old.request, request);
       if (options.strict !== false && !keepsTiming) assertUnambiguous(schedule);
       rejectMistakes(changedOptions(own, old?.request));
-      const keepsCount =
-        keepsTiming && request.maxRuns !== undefined && canonicalJson(jobOf(old.request)) === canonicalJson(jobOf(request));
+      const keepsCount = keepsTiming && request.maxRuns !== undefined && isSameWork(old.request, request);
       const runs = keepsCount ? old.runs : undefined;
       // Only a new schedule runs at once, because an application may repeat `startAt: new Date()` whenever it starts.
       const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
@@ -375,6 +374,10 @@ function changedOptions(wanted: ScheduleJobOptions, stored: ScheduleJobOptions =
   const isChanged = ([name, value]: [string, unknown]): boolean =>
     canonicalJson(value) !== canonicalJson(stored[name as keyof ScheduleJobOptions]);
   return Object.fromEntries(Object.entries(jobOptionsOf(wanted)).filter(isChanged));
+}
+
+function isSameWork(a: ScheduleRequest, b: ScheduleRequest): boolean {
+  return a.type === b.type && canonicalJson(a.payload) === canonicalJson(b.payload);
 }
 
 function isSameTiming(a: ScheduleTiming, b: ScheduleTiming): boolean {
