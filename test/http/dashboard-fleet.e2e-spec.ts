@@ -83,6 +83,19 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     expect((await get<QueueSettingsListDto>(service, '/queue-settings')).queues[0]!.override).toEqual({ max_active: 8 });
   });
 
+  it('shows a declared schedule in a read-only form', async () => {
+    const service = await orchd.start();
+    const { body } = await service.call<object>('PUT', '/schedules/report', { json: { type: 'simulated', payload: {}, cron: '@yearly' } });
+    const { page } = await open(`${service.url}/dashboard#/queues`);
+    const declared = { ...body, source: 'code' };
+    await page.route(/\/schedules(\?|$)/, (route) => route.fulfill({ json: { schedules: [declared] } }));
+    await page.route('**/schedules/report', (route) => route.fulfill({ json: declared }));
+    await page.click('.rail >> text=Schedules');
+    await page.click('text=View…');
+    await page.locator('dialog', { hasText: 'only a deploy can change it' }).waitFor();
+    expect(await page.locator('dialog button').allInnerTexts()).toEqual(['Close']);
+  });
+
   it("finds an order, deletes one customer's jobs on the server, and records who did it", async () => {
     const service = await orchd.start({ flags: ['--role', 'api'] });
     const mail = (order: number) => ({
@@ -219,7 +232,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     const [shop, support, ada] = ['shop', 'support', 'ada'].map((name) => `${name}-token-of-this-test`) as [string, string, string];
     const service = await orchd.start({ env: { ORCHD_API_TOKEN: `shop:enqueue:${shop},support:read:${support},ada:operate:${ada}` } });
     await service.post('/jobs', { ...DYING, id: 'broken' }, { authorization: `Bearer ${shop}` });
-    const json = { type: 'simulated', payload: {}, cron: '@yearly' };
+    const json = { type: 'simulated', payload: { work_ms: 7 }, cron: '@yearly', max_runs: 5 };
     await service.call('PUT', '/schedules/yearly', { json, headers: { authorization: `Bearer ${ada}` } });
     const { page } = await open(`${service.url}/dashboard`);
     await page.fill('[name=token]', shop);
@@ -240,7 +253,14 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
       await page.goto(`${service.url}/dashboard#/${view}`);
       await page.locator('main', { hasText: text }).waitFor();
       const controls = await page.locator('main button, main [type=checkbox]:not([name=in_payloads])').allInnerTexts();
-      expect(controls).toEqual(view.startsWith('jobs') ? ['More filters…', 'Copy as curl'] : []);
+      if (view === 'schedules') expect(controls).toEqual([expect.stringMatching(/^View…/)]);
+      else expect(controls).toEqual(view.startsWith('jobs') ? ['More filters…', 'Copy as curl'] : []);
     }
+    await page.goto(`${service.url}/dashboard#/schedules`);
+    await page.click('text=View…');
+    await page.locator('dialog time').nth(2).waitFor();
+    expect([await page.inputValue('[name=payload]'), await page.inputValue('[name=max_runs]')]).toEqual(['{\n  "work_ms": 7\n}', '5']);
+    expect(await page.locator('dialog :is(:read-write, select:enabled)').count()).toBe(0);
+    expect(await page.locator('dialog button').allInnerTexts()).toEqual(['Close']);
   });
 });

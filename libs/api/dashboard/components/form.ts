@@ -127,6 +127,7 @@ export function fieldOf(
         step=${type ? 1 : nothing}
         placeholder=${placeholder ?? nothing}
         autocapitalize="off"
+        ?readonly=${isReadOnly}
         ?required=${isRequired}
         ?disabled=${isDisabled}
         aria-describedby=${about}

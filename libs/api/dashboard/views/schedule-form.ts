@@ -2,7 +2,7 @@ import type { NextRunsDto, ScheduleDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/display';
 import { button, html, nothing, render, toast, type Content, type TemplateResult } from '../components/elements.js';
 import { holdButton } from '../components/press.js';
-import { ApiError, call, failureText, pathOf } from '../data/api.js';
+import { ApiError, call, failureText, mayOperate, pathOf } from '../data/api.js';
 import { draftOf, payloadText, problemsOf, requestOf, timingOf, type Draft } from '../data/schedule-draft.js';
 import { dateTime } from '../components/format.js';
 import { dialogElement, showDialog } from '../components/dialog.js';
@@ -11,8 +11,12 @@ import { fieldOf } from '../components/form.js';
 const TYPING_MS = 300;
 const TIMING_FIELDS = ['when', 'time_zone', 'start_at', 'end_at'] as const;
 
-/** Opens the form to edit a schedule, or to create one if it is null. Resolves when the form is closed. */
-export function editSchedule(schedule: ScheduleDto | null): Promise<void> {
+export function isEditable(schedule: Pick<ScheduleDto, 'source'> | null): boolean {
+  return mayOperate() && schedule?.source !== 'code';
+}
+
+/** Opens the form to show or edit a schedule, or to create one if it is null. Resolves when the form is closed. */
+export function openSchedule(schedule: ScheduleDto | null): Promise<void> {
   return new ScheduleForm(schedule).open();
 }
 
@@ -128,6 +132,10 @@ class ScheduleForm {
   #form(): TemplateResult {
     const { schedule } = this;
     const catchUpLimits = new Set([10, 100, ...(typeof schedule?.missed === 'number' ? [schedule.missed] : [])]);
+    const mayEdit = isEditable(schedule);
+    const title = mayEdit ? 'Edit schedule' : 'Schedule';
+    const payloadHint =
+      this.#maskedPayload === null ? 'JSON, or leave empty.' : button('Show credentials and edit', this.#revealPayload, 'bare');
     const runs =
       this.#runs.length === 0
         ? 'A cron expression such as 30 3 * * MON-FRI, or an interval such as 10m.'
@@ -136,7 +144,8 @@ class ScheduleForm {
       ? button('Delete permanently', this.#delete, 'risk')
       : button('Delete…', this.#delete, 'bare');
     return html`<form class="fields" autocomplete="off" spellcheck="false" @input=${this.#onInput} @submit=${this.#save}>
-      <h1 id="ask-h">${schedule === null ? 'New schedule' : 'Edit schedule'}</h1>
+      <h1 id="ask-h">${schedule === null ? 'New schedule' : title}</h1>
+      ${schedule?.source === 'code' ? html`<p>This schedule is declared in code, so only a deploy can change it.</p>` : nothing}
       ${this.#field('name', 'Name', schedule === null ? 'Letters, digits and _ - . : only. Must start with a letter or digit.' : nothing)}
       <div class="pair">${this.#field('when', 'When', runs)} ${this.#field('time_zone', 'Time zone', 'Applies to a cron expression.')}</div>
       <div class="pair">
@@ -146,7 +155,7 @@ class ScheduleForm {
       <div class="pair">
         ${this.#field('type', 'Job type', nothing)} ${this.#field('queue', 'Queue', 'Leave empty to use the handler’s queue.')}
       </div>
-      ${this.#field('payload', 'Payload', this.#maskedPayload === null ? 'JSON, or leave empty.' : button('Show credentials and edit', this.#revealPayload, 'bare'))}
+      ${this.#field('payload', 'Payload', mayEdit ? payloadHint : nothing)}
       <div class="pair">
         ${this.#field('priority', 'Priority', '0 to 9, where 9 runs first. Leave empty for 5.')}
         ${this.#field('max_runs', 'Maximum runs', schedule?.run_count === undefined ? 'Leave empty for no limit.' : `Runs so far: ${schedule.run_count}. Changing when it runs, its start, its type or its payload restarts the count.`)}
@@ -154,14 +163,14 @@ class ScheduleForm {
       <div class="pair">
         <div>
           <label for="f-overlap">If the previous run is unfinished</label>
-          <select id="f-overlap" name="overlap">
+          <select id="f-overlap" name="overlap" ?disabled=${!mayEdit}>
             <option value="allow">Run anyway</option>
             <option value="skip">Skip the run</option>
           </select>
         </div>
         <div>
           <label for="f-missed">Runs missed during an outage</label>
-          <select id="f-missed" name="missed">
+          <select id="f-missed" name="missed" ?disabled=${!mayEdit}>
             <option value="one">Run once for all of them</option>
             <option value="none">Skip them</option>
             ${[...catchUpLimits].map((limit) => html`<option value=${limit}>Run each of the last ${limit}</option>`)}
@@ -170,8 +179,8 @@ class ScheduleForm {
       </div>
       <div class="head">
         ${this.#error === nothing ? nothing : html`<p role="alert" class="wrong">${this.#error}</p>`}
-        <button class="b main">Save schedule</button>
-        ${button('Close', () => this.#dialog.close())} <span>${schedule === null ? nothing : deleteButton}</span>
+        ${mayEdit ? html`<button class="b main">Save schedule</button>` : nothing} ${button('Close', () => this.#dialog.close())}
+        <span>${schedule !== null && mayEdit ? deleteButton : nothing}</span>
       </div>
     </form>`;
   }
@@ -180,7 +189,7 @@ class ScheduleForm {
     const problem = this.#problems[name];
     return fieldOf({ name, label, rows: name === 'payload' ? 3 : undefined }, problem ?? hint, {
       isInvalid: problem !== undefined,
-      isReadOnly: name === 'payload' && this.#maskedPayload !== null,
+      isReadOnly: !isEditable(this.schedule) || (name === 'payload' && this.#maskedPayload !== null),
       isRequired: name === 'name' || name === 'when' || name === 'type',
       isDisabled: name === 'name' && this.schedule !== null,
     });

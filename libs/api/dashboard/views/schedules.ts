@@ -4,6 +4,7 @@ import { linkTo } from '../data/address.js';
 import { call, newIdempotencyKey, pathOf } from '../data/api.js';
 import {
   actionButton,
+  button,
   html,
   mark,
   nothing,
@@ -20,7 +21,7 @@ import {
 } from '../components/elements.js';
 import { count, dateTime, duration } from '../components/format.js';
 import type { PageData } from '../data/page-data.js';
-import { editSchedule } from './schedule-form.js';
+import { isEditable, openSchedule } from './schedule-form.js';
 import { STATES } from '../components/states.js';
 
 /** Schedules are sorted by name, so no row moves under the pointer when its schedule runs. */
@@ -40,7 +41,7 @@ export function schedules(data: PageData, perform: Perform): TemplateResult {
       <h1>${isPaged ? 'Schedules' : headline(all, data.now)}</h1>
       <div class="row">
         ${all.length === 0 && !text ? nothing : html`<input type="search" .value=${text} placeholder="Name or type" aria-label="Find schedules" @change=${find} />`}
-        ${actionButton('New schedule…', () => perform(() => editSchedule(null)), 'main')}
+        ${actionButton('New schedule…', () => perform(() => openSchedule(null)), 'main')}
       </div>
     </div>
     ${all.length === 0 ? html`<p class="empty">${none}</p>` : table(all, data, perform)}
@@ -124,8 +125,8 @@ function actions({ name, source, type, paused }: Schedule, perform: Perform): Te
       await call('POST', `${path}/${pause ? 'pause' : 'resume'}`);
       toast(`${pause ? 'Paused' : 'Resumed'} ${name}`, { label: 'Undo', run: () => setPaused(name, !pause) });
     });
-  const edit = async () => editSchedule(await call<ScheduleDto>('GET', path));
-  const named = (label: string, work: () => Promise<void>) =>
-    actionButton(html`${label}${screenReaderText(` ${name}`)}`, () => perform(work), 'bare');
-  return html`${pauseButton(name, paused, setPaused)}${source === 'code' ? nothing : named('Edit…', edit)}${named('Run now', run)}`;
+  const open = async () => openSchedule(await call<ScheduleDto>('GET', path));
+  const named = (label: string) => html`${label}${screenReaderText(` ${name}`)}`;
+  const openButton = button(named(isEditable({ source }) ? 'Edit…' : 'View…'), () => perform(open), 'bare');
+  return html`${pauseButton(name, paused, setPaused)}${openButton}${actionButton(named('Run now'), () => perform(run), 'bare')}`;
 }
