@@ -307,8 +307,14 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await wrong('time_zone');
     await page.fill('[name=time_zone]', 'Europe/Berlin');
     await page.locator('dialog time').nth(2).waitFor();
-    await page.fill('[name=name]', 'yearly');
-    await page.fill('[name=type]', 'simulated');
+    await page.fill('[name=name]', 'my report');
+    await page.fill('[name=type]', 'send email');
+    await page.fill('[name=payload]', '{}');
+    for (const [name, valid] of Object.entries({ type: 'simulated', name: 'yearly' })) {
+      await page.click('text=Save schedule');
+      await page.locator(`#about-${name}.wrong`, { hasText: 'ASCII letters, digits and the characters' }).waitFor();
+      await page.fill(`[name=${name}]`, valid);
+    }
     for (const payload of ['{work_ms: 1}', '{"work_ms": -1}']) {
       await page.fill('[name=payload]', payload);
       await page.click('text=Save schedule');

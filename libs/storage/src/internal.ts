@@ -12,6 +12,7 @@ export { withQuery } from './contract/orm-transactions.js';
 export { ownString } from './contract/own-string.js';
 export { CLEAN_UP_VALUE, RETRIED_VALUE } from './contract/saved-values.js';
 export { CLEAN_UP_RESULT_SIGNAL, RESERVED_SIGNALS, RETRY_FROM_SIGNAL, WAIT_CHANGE_SIGNAL } from './contract/reserved-signals.js';
+export { describePattern } from './contract/pattern-wording.js';
 export { declaredRunOf, parseRunId, pendingRunOf, SCHEDULED_AT_ENTRY, scheduledAt, scheduleNameOf } from './contract/run-ids.js';
 export { DEATH_NOTICES } from './contract/shared-records.js';
 export { NO_RETRY_SIGNAL } from './contract/signals.js';

@@ -11,6 +11,7 @@ import {
   assertRemoteUrl,
   BadSetting,
   checkExpanded,
+  describePattern,
   duration,
   entriesOf,
   folder,
@@ -50,7 +51,7 @@ export const storageOrModule: SettingParser<Settings['storage']> = (text) => {
 
 function matching(pattern: RegExp): SettingParser<string> {
   return (text) => {
-    if (!pattern.test(text)) throw new BadSetting(`must match ${pattern.source}`);
+    if (!pattern.test(text)) throw new BadSetting(`must be ${describePattern(pattern.source)}`);
     return text;
   };
 }

@@ -1,3 +1,4 @@
+import { describePattern } from '@orchd/storage/internal';
 import { invalidFields, type FieldProblems } from '../http/http-problem.js';
 
 /**
@@ -95,7 +96,7 @@ export function expectation(schema: Schema): string {
     case 'array':
       return `an array of ${range(schema.minItems ?? 0, schema.maxItems)} items${itemExpectation(schema)}`;
     case 'string':
-      if (schema.pattern) return `a string that matches ${schema.pattern}`;
+      if (schema.pattern) return describePattern(schema.pattern);
       if (schema.format) return `a string in the format ${schema.format}`;
       return `a string of ${range(schema.minLength ?? 0, schema.maxLength)} characters`;
     default:

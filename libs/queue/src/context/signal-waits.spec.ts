@@ -104,8 +104,8 @@ describe('a wait for a signal', () => {
   });
 
   it.each<[string, (ctx: WorkflowContext) => unknown]>([
-    ['name: must match', (ctx) => ctx.waitForSignal('a b')],
-    ['signal: must match', (ctx) => ctx.waitForSignal('a b', { signal: '' })],
+    ['name: must be a string of', (ctx) => ctx.waitForSignal('a b')],
+    ['signal: must be a string of', (ctx) => ctx.waitForSignal('a b', { signal: '' })],
     ['not an AbortSignal', (ctx) => ctx.waitForSignal('a', { signal: ctx.signal as never })],
     ['timeoutMs: must be a finite number', (ctx) => ctx.waitForSignal('a', { timeoutMs: NaN })],
     ['timeout: is not an option', (ctx) => ctx.waitForSignal('a', { timeout: 1 } as never)],

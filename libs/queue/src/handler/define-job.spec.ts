@@ -31,7 +31,7 @@ const badMail = () => mail.request({ to: 5 as never });
 
 describe('defineJob', () => {
   it.each([
-    [() => defineJob('no spaces'), 'type: must match'],
+    [() => defineJob('no spaces'), 'type: must be a string of up to 128 ASCII letters'],
     [() => defineJob('a', null as never), 'options: must be an object'],
     [() => defineJob('a', { attempts: 3 } as never), "attempts: is not an option of defineJob('a'), which takes"],
     [() => defineJob('a', { priority: 10 }), "priority: of 'a' must be an integer"],

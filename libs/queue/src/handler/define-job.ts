@@ -1,5 +1,5 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
-import { checkObject, counterpartOf } from '@orchd/storage/internal';
+import { checkObject, counterpartOf, describePattern } from '@orchd/storage/internal';
 import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
@@ -96,7 +96,8 @@ export function defineJob<Input = unknown, Returned = unknown, Payload = JsonOf<
   options?: JobDefinitionOptions<Input, Returned, Payload, Result>,
 ): JobDefinition<Input, Returned, Payload, JsonOf<Result>>;
 export function defineJob(type: string, options: JobDefinitionOptions = {}): JobDefinition {
-  if (typeof type !== 'string' || !TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
+  if (typeof type !== 'string' || !TYPE_PATTERN.test(type))
+    throw new InvalidArgumentError('type', `must be ${describePattern(TYPE_PATTERN.source)}`);
   checkObject('options', options);
   const known: readonly string[] = [...Object.keys(REQUEST_DEFAULTS), ...WORKER_OPTIONS, 'group'];
   const [unknown] = Object.keys(membersOf(options, (name) => !known.includes(name)));

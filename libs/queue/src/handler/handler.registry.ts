@@ -1,4 +1,5 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
+import { describePattern } from '@orchd/storage/internal';
 import { singleJobHandler, type AnyBatchHandler, type BatchHandler } from './batch-handler.js';
 import { checkHandlerOptions } from './handler-options.js';
 import type { HandlerFunction } from './durable-context.js';
@@ -59,7 +60,7 @@ export class HandlerRegistry {
       | URL,
     options: HandlerOptions = {},
   ): void {
-    if (!TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
+    if (!TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must be ${describePattern(TYPE_PATTERN.source)}`);
     if (this.#handlers.has(type))
       throw new InvalidArgumentError(
         'type',

@@ -1,5 +1,5 @@
 import { ID_PATTERN, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage/core';
-import { inCleanContext } from '@orchd/storage/internal';
+import { describePattern, inCleanContext } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { inWords, type Log } from '../logging/log.js';
 import { receivesBroadcasts } from '../time/periodic-service.js';
@@ -152,6 +152,6 @@ function checkWatch(target: WatchTarget, listener: LiveListener): void {
   if (fields !== 'id' && fields !== 'queue') throw new InvalidArgumentError('target', 'must be { id } or { queue }');
   if ('queue' in target) checkQueueName('queue', target.queue);
   else if (typeof target.id !== 'string') throw new InvalidArgumentError('id', 'must be a string');
-  else if (!ID_PATTERN.test(target.id)) throw new InvalidArgumentError('id', `must match ${ID_PATTERN.source}`);
+  else if (!ID_PATTERN.test(target.id)) throw new InvalidArgumentError('id', `must be ${describePattern(ID_PATTERN.source)}`);
   if (typeof listener !== 'function') throw new InvalidArgumentError('listener', 'must be a function');
 }

@@ -1,4 +1,5 @@
 import { InvalidArgumentError, JOB_STATES, LIMITS, QUEUE_PATTERN, type JobState, type StorageAdapter } from '@orchd/storage/core';
+import { describePattern } from '@orchd/storage/internal';
 import { checkChoices } from './job-filter.js';
 
 /** Resolves with the counts for `QueueService.counts`. */
@@ -12,7 +13,7 @@ export async function countQueue<S extends JobState>(
       'queue',
       "must be the name of a queue, as in counts('default'). For the totals of all queues, call stats()",
     );
-  if (!QUEUE_PATTERN.test(queue)) throw new InvalidArgumentError('queue', `must match ${QUEUE_PATTERN.source}`);
+  if (!QUEUE_PATTERN.test(queue)) throw new InvalidArgumentError('queue', `must be ${describePattern(QUEUE_PATTERN.source)}`);
   checkChoices('states', states, JOB_STATES);
   const counts = {} as Record<S, number>;
   if (states.every((state) => state === 'ready' || state === 'active')) {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
-import { checkNewJob, counterpartOf, rephrased } from '@orchd/storage/internal';
+import { checkNewJob, counterpartOf, describePattern, rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
 import { rejectMistakes } from '../job/request-mistakes.js';
@@ -86,7 +86,7 @@ export class Recurrence {
   ) {
     const invalid = (problem: string, field?: string) =>
       new InvalidArgumentError(['schedules', name, ...(field === undefined ? [] : [field])].join('.'), `of '${type}' ${problem}`);
-    if (!NAME_PATTERN.test(name)) throw invalid(`must have a name that matches ${NAME_PATTERN.source}`);
+    if (!NAME_PATTERN.test(name)) throw invalid(`must have a name that is ${describePattern(NAME_PATTERN.source)}`);
     if (!ID_PATTERN.test(this.idAt(0))) throw invalid('has a name that is too long for the IDs of its jobs');
     if (typeof schedule !== 'object' || schedule === null) throw invalid('must be an object');
     const unknown = Object.keys(schedule).find((field) => !FIELDS.includes(field));

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, type ClaimRate } from '@orchd/storage/core';
-import { checkInteger, refuseUnknownOptions } from '@orchd/storage/internal';
+import { checkInteger, describePattern, refuseUnknownOptions } from '@orchd/storage/internal';
 import { agreed, checkQueueRules, QUEUE_DEFAULTS, type DeclaredQueues, type QueueRules } from '../queue-rules.js';
 
 export const DEFAULT_WORKERS = 16;
@@ -105,7 +105,7 @@ export class ServedQueues extends Map<string, QueueWorkers> {
 /** Throws `invalid_argument` unless the value is a valid queue name. */
 export function checkQueueName(field: string, name: unknown): void {
   if (typeof name === 'string' && QUEUE_PATTERN.test(name)) return;
-  throw new InvalidArgumentError(field, `'${String(name)}' must match ${QUEUE_PATTERN.source}`);
+  throw new InvalidArgumentError(field, `'${String(name)}' must be ${describePattern(QUEUE_PATTERN.source)}`);
 }
 
 function workersOf(queues: QueueTable | undefined, workers: number | undefined): ReadonlyMap<string, QueueWorkers> {

@@ -5,6 +5,7 @@ import { InvalidArgumentError, OrchdError } from './errors.js';
 import { newJobId } from './job-id.js';
 import { LIMITS, type BackoffBounds, type JobMeta, type Lease } from './job-record.js';
 import { ownString } from './own-string.js';
+import { describePattern } from './pattern-wording.js';
 import { DEFAULT_BACKOFF } from './retries.js';
 import type { StorageCapabilities } from './storage-status.js';
 import type { CheckedJob, NewJob } from './storage-types.js';
@@ -94,7 +95,8 @@ export function checkMeta(meta: JobMeta): JobMeta | undefined {
   const entries = Object.entries(meta).filter(([, value]) => value !== undefined);
   if (entries.length > LIMITS.metaEntries) throw new InvalidArgumentError('meta', `must not have more than ${LIMITS.metaEntries} entries`);
   for (const [name, value] of entries) {
-    if (!META_NAME_PATTERN.test(name)) throw new InvalidArgumentError('meta', `must have names that match ${META_NAME_PATTERN.source}`);
+    if (!META_NAME_PATTERN.test(name))
+      throw new InvalidArgumentError('meta', `must have names that are each ${describePattern(META_NAME_PATTERN.source)}`);
     checkText(`meta.${name}`, value, LIMITS.metaValue);
   }
   return entries.length === 0 ? undefined : Object.freeze(Object.fromEntries(entries.map(([name, value]) => [name, ownString(value)])));

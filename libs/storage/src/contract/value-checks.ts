@@ -3,6 +3,7 @@ import { InvalidArgumentError, rephrased } from './errors.js';
 import { counterpartOf } from './foreign-options.js';
 import { LIMITS, type Lease } from './job-record.js';
 import { ownString } from './own-string.js';
+import { describePattern } from './pattern-wording.js';
 
 /** The format of a job id (R13). */
 export const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
@@ -71,7 +72,8 @@ export function checkFlag(field: string, value: boolean | undefined): boolean {
 }
 
 export function checkPattern(field: string, value: string, pattern: RegExp): string {
-  if (typeof value !== 'string' || !pattern.test(value)) throw new InvalidArgumentError(field, `must match ${pattern.source}`);
+  if (typeof value !== 'string' || !pattern.test(value))
+    throw new InvalidArgumentError(field, `must be ${describePattern(pattern.source)}`);
   return value;
 }
 

@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from '../../../contract/index.js';
+import { describePattern } from '../../../contract/pattern-wording.js';
 
 const PREFIX_PATTERN = /^[A-Za-z0-9_.-]{1,64}$/;
 
@@ -18,7 +19,7 @@ export class KeyNames {
   readonly #ns: string;
 
   constructor(readonly prefix: string) {
-    if (!PREFIX_PATTERN.test(prefix)) throw new InvalidArgumentError('redisPrefix', `must match ${PREFIX_PATTERN.source}`);
+    if (!PREFIX_PATTERN.test(prefix)) throw new InvalidArgumentError('redisPrefix', `must be ${describePattern(PREFIX_PATTERN.source)}`);
     this.#ns = `{${prefix}}:`;
     this.format = `${this.#ns}fmt`;
     this.control = `${this.#ns}ctl`;
