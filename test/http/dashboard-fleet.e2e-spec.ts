@@ -26,6 +26,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.locator('td >> text="Stopped"').waitFor();
     const { processes } = await get<ProcessListDto>(service, '/processes');
     expect(processes).toMatchObject([{ stopped: true }]);
+    await page.locator('.now', { hasText: 'No listed process is claiming jobs' }).waitFor();
     await page.click('td >> text=Resume');
     await page.locator('h1', { hasText: '1 process is claiming jobs' }).waitFor();
     expect(await page.locator('.work .text').last().innerText()).toContain(processes[0]!.id);
@@ -39,6 +40,36 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.click('.rail >> text=Overview');
     await page.locator('.flow .running', { hasText: '1 in a missing process' }).waitFor();
     expect(complaints).toEqual([]);
+  });
+
+  it('lists a queue whose jobs are removed when they are done', async () => {
+    const service = await orchd.start({ flags: ['--queues', 'default:1,mail:4'] });
+    const { page } = await open(`${service.url}/dashboard`);
+    // The picker appears only if there are two queues.
+    await service.post('/jobs', { work_ms: 0, delay_ms: 3_600_000 });
+    await eventually('the activity of the queue', async () => {
+      await service.post('/jobs', { type: 'simulated', queue: 'mail', payload: { work_ms: 0 }, remove_on_done: true });
+      return (await get<ActivityDto>(service, '/activity')).queues.some(({ completions_per_min: rate }) => rate);
+    });
+    await page.reload();
+    await page.locator('.queues').getByRole('link', { name: 'mail' }).waitFor();
+    await page.getByLabel('Queue shown in the charts').selectOption('mail');
+  });
+
+  it('keeps a red headline while its request fails, and says so on every view', async () => {
+    const service = await orchd.start();
+    await service.post('/jobs', DYING);
+    const { page } = await open(`${service.url}/dashboard`);
+    const [headline, note] = [page.locator('.trouble.first.dead'), page.getByText('Some data could not be loaded')];
+    await headline.waitFor();
+    await page.route(/\/(errors|processes)/, (route) => route.fulfill({ status: 504, body: 'Gateway Timeout' }));
+    await note.waitFor();
+    expect(await headline.count()).toBe(1);
+    await page.click('.rail >> text=Workers');
+    await page.locator('h1', { hasText: '1 process is claiming jobs' }).waitFor();
+    expect(await note.count()).toBe(1);
+    await page.unrouteAll();
+    await note.waitFor({ state: 'detached' });
   });
 
   it('overrides and resets the settings of a queue, and pauses it for a time', async () => {

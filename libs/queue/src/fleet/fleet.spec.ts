@@ -151,6 +151,20 @@ describe('the process list', () => {
     expect(await states()).toEqual({});
   });
 
+  it('counts an outage of the storage only against a process that was already missing', async () => {
+    const [early, late] = [await start('early'), await start('late')];
+    early.isFrozen = true;
+    await pass(25);
+    late.isFrozen = true;
+    await pass(40);
+    const health = storage.health();
+    const spy = jest.spyOn(storage, 'health').mockReturnValue({ ...health, lastOutage: { startedAgoMs: 40_000, endedAgoMs: 0 } });
+    expect(await states()).toEqual({ early: 'missing', late: 'alive' });
+    await pass(21);
+    spy.mockReturnValue({ ...health, lastOutage: { startedAgoMs: 61_000, endedAgoMs: 21_000 } });
+    expect(await states()).toEqual({ early: 'missing', late: 'missing' });
+  });
+
   it('reports a frozen process as missing within 30 seconds, until it continues or is dismissed', async () => {
     const [frozen] = [await start('frozen'), await start('healthy')];
     frozen.isFrozen = true;

@@ -184,7 +184,7 @@ export async function readLivingHeartbeats(
 ): Promise<HeartbeatRecord[]> {
   const records = await readRecords<HeartbeatRecord>(storage, KINDS.process, undefined, onInvalid);
   return records
-    .filter(({ value, ageMs }) => value.status && ageMs <= value.missingAfterMs)
+    .filter(({ value, ageMs }) => value.status && !isMissing(storage, ageMs, value.missingAfterMs))
     .map(({ value }) => (isReadable(value.options) ? value : { ...value, options: undefined }))
     .sort((a, b) => a.status.startedAt - b.status.startedAt);
 }
@@ -207,12 +207,19 @@ function isMissingKey(key: Partial<MissingKey> | null): key is MissingKey {
   return [key?.queue, key?.type, key?.keyId].every((field) => typeof field === 'string');
 }
 
+/** No heartbeat can be stored during an outage, so a process that was not missing before it gets its full time again afterwards. */
+function isMissing(storage: StorageAdapter, ageMs: number, missingAfterMs: number): boolean {
+  if (ageMs <= missingAfterMs) return false;
+  const { lastOutage: outage } = storage.health();
+  return outage === undefined || outage.endedAgoMs > missingAfterMs || ageMs - outage.startedAgoMs > missingAfterMs;
+}
+
 /** The age of a heartbeat comes from the storage's clock, so the clocks of the hosts need not agree. */
 export async function readProcesses(storage: StorageAdapter): Promise<FleetProcess[]> {
   const unreadable: FleetProcess[] = [];
   const onInvalid = ({ name, text, ageMs }: SharedRecord): void => {
     const keyId = keyIdOf(text);
-    if (keyId !== undefined) unreadable.push(unreadableProcess(processIdOf(name), keyId, ageMs));
+    if (keyId !== undefined) unreadable.push(unreadableProcess(storage, processIdOf(name), keyId, ageMs));
   };
   const records = await readRecords<{ status?: ProcessStatus; missingAfterMs: number }>(storage, KINDS.process, undefined, onInvalid);
   const readable = records.flatMap(({ value: { status, missingAfterMs }, ageMs }): FleetProcess[] => {
@@ -221,14 +228,14 @@ export async function readProcesses(storage: StorageAdapter): Promise<FleetProce
     const { quietRuns, missingKeys, ...rest } = status;
     const quiet = Array.isArray(quietRuns) && { quietRuns: quietRuns.filter(isQuietRun) };
     const keys = Array.isArray(missingKeys) && { missingKeys: missingKeys.filter(isMissingKey) };
-    return [{ ...rest, ...quiet, ...keys, state: ageMs > missingAfterMs ? 'missing' : state, heartbeatAgeMs: ageMs }];
+    return [{ ...rest, ...quiet, ...keys, state: isMissing(storage, ageMs, missingAfterMs) ? 'missing' : state, heartbeatAgeMs: ageMs }];
   });
   if (unreadable.length === 0) return readable;
   return [...readable, ...unreadable].sort((a, b) => (recordName(a.id) < recordName(b.id) ? -1 : 1));
 }
 
 /** A process that encrypts with another key is the one that an operator most needs to see, so it is listed with the little that is known. */
-function unreadableProcess(id: string, keyId: string, ageMs: number): FleetProcess {
+function unreadableProcess(storage: StorageAdapter, id: string, keyId: string, ageMs: number): FleetProcess {
   return {
     id,
     host: null,
@@ -242,7 +249,7 @@ function unreadableProcess(id: string, keyId: string, ageMs: number): FleetProce
     running: [],
     memoryBytes: null,
     encryptionKeyIds: [keyId],
-    state: ageMs > POOL_TERMS.missingAfterMs ? 'missing' : 'alive',
+    state: isMissing(storage, ageMs, POOL_TERMS.missingAfterMs) ? 'missing' : 'alive',
     heartbeatAgeMs: ageMs,
     isUnreadable: true,
   };

@@ -119,6 +119,8 @@ export interface StorageHealth {
   readonly missesBroadcasts?: boolean;
   /** True during a handover to another server. The storage counts as writable, but calls wait until that server is ready. */
   readonly awaitsServer?: boolean;
+  /** @internal When this process noticed the latest outage of the server, and when it last saw a sign of it. */
+  readonly lastOutage?: { readonly startedAgoMs: number; readonly endedAgoMs: number };
 }
 
 /** Measurements of a storage, all of which are numbers. Each adapter reports the ones that apply to it. */

@@ -129,6 +129,21 @@ describe('OutageGate', () => {
     });
   });
 
+  it('reports when the latest outage started and ended, and counts a loss right after it as a part of it', async () => {
+    expect(gate.health).toEqual({});
+    gate.lost(REFUSED);
+    clock.advance(40_000);
+    expect(gate.health.lastOutage).toEqual({ startedAgoMs: 40_000, endedAgoMs: 0 });
+    await setImmediate();
+    clock.advance(1000);
+    gate.lost(REFUSED);
+    await gate.probe();
+    clock.advance(15_000);
+    expect(gate.health.lastOutage).toEqual({ startedAgoMs: 56_000, endedAgoMs: 15_000 });
+    gate.lost(REFUSED);
+    expect(gate.health.lastOutage).toEqual({ startedAgoMs: 0, endedAgoMs: 0 });
+  });
+
   it('bounds the wait by the age of the outage, never sends a rejected call, and waits again in the next outage', async () => {
     isUp = false;
     const early = watch(gate.inOrder(write('early')));

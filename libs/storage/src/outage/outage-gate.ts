@@ -1,4 +1,4 @@
-import { hasCode, MAX_TIMER_MS, OrchdError, type Clock, type RecordChange } from '../contract/index.js';
+import { hasCode, MAX_TIMER_MS, OrchdError, type Clock, type RecordChange, type StorageHealth } from '../contract/index.js';
 import { clearInterval, setInterval } from '../contract/real-time.js';
 import { LeaseGrace } from './lease-grace.js';
 
@@ -43,6 +43,8 @@ const TICK_MS = 1000;
 const FAST_TICK_MS = 250;
 /** A longer gap between two ticks means that the process was not running. */
 const SUSPENDED_MS = 2000;
+/** Connections fail one by one, so a loss this soon after an outage is reported as a part of it. */
+const SAME_OUTAGE_MS = 10_000;
 
 /**
  * Makes calls wait while a server is unreachable, and sends them in their original order when it is back. A call that fails with
@@ -58,6 +60,8 @@ export class OutageGate {
   #phase: Phase = 'up';
   #reason = new OrchdError('storage_unavailable', 'the server is unreachable');
   #losses = 0;
+  /** The first and the last sign of the latest outage, in monotonic time. */
+  #signs: { readonly firstMs: number; readonly lastMs: number } | null = null;
   /** False while an outage is only suspected. The number of waiting calls is not limited then, because a burst itself blocks the process. */
   #hasFailed = false;
   /** The time for which this process has been running, as of the last tick. A suspension does not count. */
@@ -83,6 +87,13 @@ export class OutageGate {
   /** While this is not null, the adapter should fail its unsent writes with it, so that none of them overtakes a waiting call. */
   get blockedBy(): OrchdError | null {
     return this.#isWaitingForServer || this.#phase === 'back' ? this.#reason : null;
+  }
+
+  get health(): Pick<StorageHealth, 'lastOutage'> {
+    if (this.#signs === null) return {};
+    const nowMs = this.options.clock.monoMs();
+    const endedAgoMs = this.#phase === 'down' ? 0 : nowMs - this.#signs.lastMs;
+    return { lastOutage: { startedAgoMs: nowMs - this.#signs.firstMs, endedAgoMs } };
   }
 
   open(): void {
@@ -135,6 +146,7 @@ export class OutageGate {
   /** Makes calls wait until a probe has reached the server, although nothing has failed yet. */
   suspect(reason: Error): void {
     this.leases.interrupted();
+    this.#recordSign();
     if (this.options.waitMs === 0) return;
     this.#noticeSuspension();
     this.#losses++;
@@ -159,8 +171,15 @@ export class OutageGate {
     await this.options.probe();
     this.#isProbing = false;
     if (losses !== this.#losses) return;
+    this.#recordSign();
     this.#phase = this.#waiting.length > 0 ? 'back' : 'up';
     this.#advance();
+  }
+
+  #recordSign(): void {
+    const nowMs = this.options.clock.monoMs();
+    const isSame = this.#signs !== null && (this.#phase === 'down' || nowMs - this.#signs.lastMs < SAME_OUTAGE_MS);
+    this.#signs = { firstMs: isSame ? this.#signs!.firstMs : nowMs, lastMs: nowMs };
   }
 
   get #isWaitingForServer(): boolean {

@@ -127,7 +127,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   health(): StorageHealth {
-    return { ...this.#watch.health(this.lifecycle), ...(this.#notifier?.missesNotifications && { missesBroadcasts: true }) };
+    return {
+      ...this.#watch.health(this.lifecycle),
+      ...this.#outage.health,
+      ...(this.#notifier?.missesNotifications && { missesBroadcasts: true }),
+    };
   }
 
   override async checkHealth(): Promise<StorageHealth> {

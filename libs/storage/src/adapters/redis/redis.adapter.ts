@@ -210,7 +210,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   health(): StorageHealth {
     const { lifecycle } = this;
     const { probe, broadcaster, openingStatus } = this.#connections;
-    const rest = { replay: null, ...this.#memory.health, missesBroadcasts: broadcaster.missesMessages };
+    const rest = { replay: null, ...this.#memory.health, ...this.#outage.health, missesBroadcasts: broadcaster.missesMessages };
     if (lifecycle === 'opening') return { state: lifecycle, writable: false, reason: openingStatus, ...rest };
     if (lifecycle !== 'open') return { state: lifecycle, writable: false, reason: `the storage is ${lifecycle}`, ...rest };
     const unwritable = probe.unwritable();
