@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 
 it.each<[parameter: string, option: string, flag: string | null]>([
-  ['error', 'error', null],
+  ['error', 'error', '--error'],
   ['queue', 'queue', '--queue'],
   ['type', 'type', '--type'],
   ['text', 'text', '--text'],

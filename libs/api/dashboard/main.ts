@@ -4,12 +4,12 @@ import { isSameList, linkTo, listWith, readAddress, VIEWS, type Address } from '
 import { clearToken, failureText, hasToken, ApiError, rememberToken } from './data/api.js';
 import { audit } from './views/audit.js';
 import { loadFastParts, loadSlowParts, type PageData } from './data/page-data.js';
-import { actOnMatching, actOnSelected, groupJobs, listedJobs } from './views/job-actions.js';
+import { actOnMatching, actOnSelected, listedJobs } from './views/job-actions.js';
 import { groups } from './views/groups.js';
 import { jobList, keepRows, type ListActions, type Rows, type Selection } from './views/job-list.js';
 import { jobPanel } from './views/job-panel.js';
-import { linkToMeta } from './data/job-search.js';
 import { banner, incompleteNote, overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
+import { linkToMeta, withoutLastSearch } from './data/job-search.js';
 import { queueSettings } from './views/queue-settings.js';
 import { schedules } from './views/schedules.js';
 import { dropRepeatedPresses, holdButton, keepFocusOnTarget } from './components/press.js';
@@ -118,7 +118,8 @@ function performOnMany(queue: string | undefined, act: (paused: string | undefin
 }
 
 async function search(text: string, queue: string, inPayloads: boolean): Promise<void> {
-  const address: Address = { ...readAddress(location.hash), queue, payload: undefined };
+  const current = readAddress(location.hash);
+  const address: Address = { ...(text === '' ? current : withoutLastSearch(current)), queue, payload: undefined };
   const asText = listWith(address, inPayloads ? { text: undefined, payload: text } : { text });
   const asMeta = inPayloads || text === address.text ? null : await linkToMeta(address, text);
   fallback = asMeta === null ? null : { from: asMeta, to: asText };
@@ -136,7 +137,7 @@ const OVERVIEW_ACTIONS: OverviewActions = {
   selectPeriod,
   setPaused: (queue, paused) => setQueuePaused(shown?.queues.find((one) => one.queue === queue) ?? { queue }, paused, perform),
   runNow: (list) => performOnMany(list.queue, (paused) => actOnMatching('run', listedJobs('run', list), paused)),
-  retry: (group) => performOnMany(group.queue, (paused) => actOnMatching('retry', groupJobs(group, shown?.errors?.errors ?? []), paused)),
+  retry: (list) => performOnMany(list.queue, (paused) => actOnMatching('retry', listedJobs('retry', list), paused)),
 };
 
 function setSelection(next: Selection): void {

@@ -1,10 +1,9 @@
 import { expect, it } from '@jest/globals';
 import type { ErrorGroupDto, ListedJobDto, ProcessDto, QueueDto } from '@orchd/api';
-import { linkTo, listWith, readAddress } from './data/address.js';
+import { addressOfGroup, filtersOf, linkTo, listWith, readAddress } from './data/address.js';
 import { timingOf, type Draft } from './data/schedule-draft.js';
 import { toChanges } from './views/audit.js';
 import { findFailureStart } from './components/charts.js';
-import { groupJobs } from './views/job-actions.js';
 import { parseJson } from './data/parse-json.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, NOTHING_YET, type FetchPage } from './data/job-search.js';
@@ -231,13 +230,16 @@ it('calls only a rate limit a rate limit, and blames no timed pause on dead jobs
 });
 
 it('leaves the jobs of a narrower pattern to their own group, and keeps credentials out of the filter', () => {
-  const groups = ['card … was …', 'card … was reported stolen', 'GET /?token=hunter2 failed'].map((error) => group({ error }));
-  expect(groupJobs(groups[0]!, groups.slice(0, 2)).query).toMatchObject({
-    error: ['card … was …'],
-    except_error: ['card … was reported stolen'],
-  });
-  expect(groupJobs(groups[1]!, groups.slice(0, 2)).query.except_error).toEqual([]);
-  expect(JSON.stringify(groupJobs(groups[2]!, groups))).not.toContain('hunter2');
+  const texts = ['card … was …', 'card … was reported stolen', 'GET /?token=hunter2 failed', 'the bank did not respond in time', ''];
+  const errors = texts.map((error) => group({ error }));
+  const filters = errors.map((one) => filtersOf(readAddress(linkTo(addressOfGroup(one, { errors })))));
+  expect(filters).toMatchObject([
+    { state: 'dead', queue: 'mail', type: 'mail.send', error: ['card … was …'], except_error: ['card … was reported stolen'] },
+    { error: ['card … was reported stolen'], except_error: undefined },
+    { error: ['GET /?token=… failed'] },
+    { error: ['the bank did not respond in time'], text: undefined },
+    { error: [''] },
+  ]);
 });
 
 it('reports missing processes and unclaimed jobs, unless an unlisted process may be at work', () => {

@@ -1,4 +1,4 @@
-import { escapeControls, maskText } from '@orchd/api/display';
+import { escapeControls, maskMeta, maskText } from '@orchd/api/display';
 
 /** Escapes untrusted text so that it is safe to print on a terminal. */
 export function plain(text: string): string {
@@ -42,8 +42,14 @@ export function abbreviatedList(items: readonly string[], max: number): string {
   return `${items.slice(0, max).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
 }
 
+/** Quotes a string for a POSIX shell, if it needs quotes. */
+export function shellWord(text: string): string {
+  return /^[\w:/.,+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}
+
+/** Formats each entry as `name=value`, with credentials masked. */
 export function metaPairs(meta: Readonly<Record<string, string>>): string[] {
-  return Object.entries(meta).map(([name, value]) => `${name}=${value}`);
+  return Object.entries(maskMeta(meta)).map(([name, value]) => `${name}=${value}`);
 }
 
 /** Each column is as wide as its longest cell, and numbers are aligned to the right. */

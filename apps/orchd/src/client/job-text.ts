@@ -1,7 +1,7 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, RepairDto, TimelineDto } from '@orchd/api';
 import { maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/display';
 import { bareText } from '@orchd/storage/settings';
-import { age, count, firstLine, fittedTable, metaPairs, plain } from '../cli/text.js';
+import { age, count, firstLine, fittedTable, metaPairs, plain, shellWord } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
 
 const ERROR_WIDTH = 60;
@@ -123,8 +123,4 @@ function fromNow(at: number): string {
 function errorFacts(name: string, { code, message, at, place }: NonNullable<JobDto['error']>): Fact[] {
   const [first, ...rest] = message.trim().split(/\r?\n/);
   return [[name, `${code}: ${first}, ${timestamp(at)}${place ? `, ${place}` : ''}`], ...rest.map((line): Fact => ['', line])];
-}
-
-function shellWord(text: string): string {
-  return /^[\w:/.,+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

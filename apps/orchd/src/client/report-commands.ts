@@ -1,5 +1,5 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
-import type { GroupListDto, QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
+import type { ErrorGroupDto, GroupListDto, QueueSettingsListDto, RetryGroupDto, SchedulesDto, StatsDto } from '@orchd/api';
 import {
   allClear,
   crashes,
@@ -12,12 +12,14 @@ import {
   type Facts,
   type Problem,
 } from '@orchd/api/problems';
+import { errorFilter } from '@orchd/api/display';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { report } from '../cli/output.js';
 import { age, counted, firstLine, plain, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { fleetSummary, rateTable, typeTable } from './fleet-text.js';
+import { errorFlags } from './job-selection.js';
 import { backlogOf, queueTable } from './queue-commands.js';
 import type { ServiceClient } from './service-client.js';
 
@@ -42,8 +44,20 @@ async function showErrors({ service, answer, isJson }: ClientContext): Promise<v
     () =>
       diagnosis(problems, facts) + retryTable(summary) + (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)),
   );
+  if (!isJson) for (const groups of [summary.retrying ?? [], summary.errors]) hintAtFilters(groups);
   if (summary.retrying_partial && !isJson) report('only a sample of the waiting jobs was examined, so more may be retrying');
   if (summary.has_more && !isJson) report(`this covers only the ${counted(summary.looked_at, 'job')} that died most recently`);
+}
+
+/** Prints the filter of each row whose error, copied from the table into `--error`, would select other jobs than the row counts. */
+function hintAtFilters(groups: readonly (ErrorGroupDto | RetryGroupDto)[]): void {
+  for (const group of groups) {
+    const { error, except_error: exceptions } = errorFilter(group, groups);
+    if (exceptions.length === 0 && error === firstLine(group.error, ERROR_WIDTH)) continue;
+    const flags = errorFlags(group, groups);
+    // An error that is escaped for the terminal would not match.
+    if (plain(flags) === flags) report(`to select the row with ${counted(group.jobs, 'job')}: orchd jobs list ${flags}`);
+  }
 }
 
 function retryTable({ retrying = [], errors }: ErrorsDto): string {

@@ -1,7 +1,7 @@
-import { maskText } from '@orchd/api/display';
+import { maskEntry, maskSearch, maskText } from '@orchd/api/display';
 import { listWith, type Address } from '../data/address.js';
 import { invalidField, openForm } from './form.js';
-import { dateTime } from './format.js';
+import { dateTime, errorSummary } from './format.js';
 
 interface Condition {
   readonly label: string;
@@ -23,16 +23,26 @@ const LABELS = {
 } as const;
 
 export function conditionsOf(address: Address): Condition[] {
-  const { meta = [] } = address;
+  const { meta = [], searched, error = [], except_error: exceptions = [] } = address;
   const conditions = (Object.keys(LABELS) as (keyof typeof LABELS)[]).flatMap((name): Condition[] => {
     const value = address[name];
     if (!value) return [];
-    const text = name.startsWith('created') && !Number.isNaN(timestampOf(value)) ? dateTime(timestampOf(value)) : maskText(value);
+    const mask = name === 'text' ? maskSearch : maskText;
+    const text = name.startsWith('created') && !Number.isNaN(timestampOf(value)) ? dateTime(timestampOf(value)) : mask(value);
     return [{ label: LABELS[name], value: text, without: { [name]: undefined } }];
   });
+  if (error.length + exceptions.length > 0) {
+    const [pattern = '…'] = error;
+    const except = exceptions.length === 0 ? '' : `, except ${exceptions.map((other) => `“${errorSummary(other)}”`).join(', ')}`;
+    const value = (errorSummary(pattern) || '(no message)') + except;
+    conditions.push({ label: 'Error', value, without: { error: undefined, except_error: undefined } });
+  }
   if (address.retrying) conditions.push({ label: 'Waiting for', value: 'a retry', without: { retrying: undefined } });
-  const without = (entry: string) => ({ meta: meta.filter((other) => other !== entry) });
-  return [...conditions, ...meta.map((entry) => ({ label: 'Meta', value: maskText(entry), without: without(entry) }))];
+  const without = (entry: string) => ({
+    meta: meta.filter((other) => other !== entry),
+    searched: entry === searched ? undefined : searched,
+  });
+  return [...conditions, ...meta.map((entry) => ({ label: 'Meta', value: maskEntry(entry), without: without(entry) }))];
 }
 
 export function editFilters(address: Address): Promise<void> {

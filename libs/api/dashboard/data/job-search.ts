@@ -87,7 +87,13 @@ export async function linkToMeta(address: Address, text: string): Promise<string
   if (name === undefined) return null;
   const probe = await call<JobPageDto>('GET', 'jobs', { text, type: address.type, limit: 1, patience_ms: 0 }).catch(() => null);
   if (probe === null || probe.exact) return null;
-  return listWith(address, { text: undefined, meta: [...(address.meta ?? []).filter((entry) => !entry.startsWith(name)), text] });
+  const others = (address.meta ?? []).filter((entry) => !entry.startsWith(name));
+  return listWith(address, { text: undefined, meta: [...others, text], searched: text });
+}
+
+/** Removes the entry of `meta` that the last search has added. Entries from "More filters" stay. */
+export function withoutLastSearch({ searched, ...address }: Address): Address {
+  return { ...address, meta: address.meta?.filter((entry) => entry !== searched) };
 }
 
 // Storages list jobs by ID. Generated IDs sort by time, and so do the IDs of one schedule, but `schedule:…` always sorts above a generated

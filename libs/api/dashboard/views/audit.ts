@@ -1,5 +1,5 @@
 import type { AuditEntryDto } from '@orchd/api';
-import { maskText, STEP_FIELDS } from '@orchd/api/display';
+import { STEP_FIELDS } from '@orchd/api/display';
 import { linkTo } from '../data/address.js';
 import { html, mark, nothing, tableHead, type TemplateResult } from '../components/elements.js';
 import { count, dateTime } from '../components/format.js';
@@ -86,5 +86,5 @@ function detailsOf({ input, job }: AuditEntryDto): string {
   const fields = Object.entries(input).filter(([name]) => !STEP_FIELDS.has(name));
   const meta = Object.entries(job?.meta ?? {}).map(([name, value]) => `${name}:${value}`);
   const values = fields.map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
-  return maskText([...(job ? [job.type] : []), ...meta, ...values].join('  '));
+  return [...(job ? [job.type] : []), ...meta, ...values].join('  ');
 }

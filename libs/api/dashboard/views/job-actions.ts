@@ -1,5 +1,5 @@
-import type { ErrorGroupDto, JobDto, ListedJobDto } from '@orchd/api';
-import { asCounted, isCleaningUp, KEPT_TIME_NOTE, maskText, noticeText, warningTexts } from '@orchd/api/display';
+import type { JobDto, ListedJobDto } from '@orchd/api';
+import { asCounted, isCleaningUp, KEPT_TIME_NOTE, noticeText, warningTexts } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnMatches, actOnRows, addSkipped, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
@@ -47,24 +47,6 @@ export function listedJobs(verb: Verb, address: Address): Matching {
       ? WAIT_LABELS[address.waits]
       : states.map((state) => STATES[state].label).join(', ');
   return { query: { ...filtersOf(address), state: states.join(',') }, filter: [...conditionsOf(address), { label: 'State', value }] };
-}
-
-/** Selects the jobs of an error group. A job that also fits a more specific group belongs to that one. */
-export function groupJobs({ queue, type, error }: ErrorGroupDto, all: readonly ErrorGroupDto[]): Matching {
-  // The filter is recorded in the audit trail, so a wildcard replaces any credential in it.
-  const patternOf = (text: string) => maskText(text, '…');
-  const fixedLength = (text: string) => patternOf(text).replaceAll('…', '').length;
-  const isNarrower = (one: ErrorGroupDto) => one.queue === queue && one.type === type && fixedLength(one.error) > fixedLength(error);
-  const pattern = patternOf(error);
-  const except = pattern.includes('…') ? all.filter(isNarrower).map((one) => patternOf(one.error)) : [];
-  return {
-    query: { state: 'dead', queue, type, error: [pattern], except_error: except },
-    filter: [
-      ...conditionsOf({ view: 'jobs', queue, type }),
-      { label: 'Error', value: pattern },
-      { label: 'State', value: STATES.dead.label },
-    ],
-  };
 }
 
 /**

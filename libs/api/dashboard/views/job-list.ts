@@ -1,5 +1,5 @@
 import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
-import { isCleaningUp, maskText, TRACE_ENTRIES, waitText } from '@orchd/api/display';
+import { isCleaningUp, maskMeta, TRACE_ENTRIES, waitText } from '@orchd/api/display';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,
@@ -84,7 +84,7 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
       state === 'dead' && isPlain && errors !== null && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
             ${heading(`${errors.errors.length} different errors`, errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing, 'h-why')}
-            ${errorList(errors.errors, data.now)}
+            ${errorList(errors.errors, data)}
           </section>`
         : nothing
     }
@@ -327,7 +327,7 @@ function summary(job: ListedJobDto, { processes }: PageData): Content {
 
 /** Shows what distinguishes a job from others of its type: its meta and the start of its payload. */
 function whatItIs({ meta = {}, excerpt, emptied }: ListedJobDto): Content {
-  const entries = Object.entries(meta).flatMap(([name, value]) => (TRACE_ENTRIES.has(name) ? [] : maskText(`${name}:${value}`)));
+  const entries = Object.entries(maskMeta(meta)).flatMap(([name, value]) => (TRACE_ENTRIES.has(name) ? [] : `${name}:${value}`));
   const payload = emptied ? 'payload removed' : excerpt;
   if (entries.length === 0 && payload === undefined) return nothing;
   return html`<code class="about"

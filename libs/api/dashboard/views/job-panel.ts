@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, noticeText, waitText } from '@orchd/api/display';
+import { escapeControls, noticeText, waitText, maskMeta } from '@orchd/api/display';
 import {
   actionButton,
   bar,
@@ -76,7 +76,7 @@ export function jobPanel(job: OpenJob | UnreadableJob | string, data: PageData, 
     ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
     ${timelineSection(job, stack, data, perform)} ${log.length === 0 ? nothing : section('Log', html`<pre>${log.join('\n')}</pre>`)}
     ${section('Payload', job.emptied ? emptied : value(payload))}
-    ${Object.keys(job.meta).length === 0 ? nothing : section('Meta', value(job.meta))}
+    ${Object.keys(job.meta).length === 0 ? nothing : section('Meta', value(maskMeta(job.meta)))}
     ${section('Result', state === 'done' ? (job.emptied ? emptied : value(result)) : html`<p><small>A job has a result only when it is done.</small></p>`)}
     ${section('Settings', settings(job))}
   </article>`;

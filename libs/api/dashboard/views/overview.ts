@@ -10,8 +10,8 @@ import {
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
-import { escapeControls, maskText } from '@orchd/api/display';
-import { linkTo, type Address } from '../data/address.js';
+import { maskText } from '@orchd/api/display';
+import { addressOfGroup, linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { groupButton, largestGroups } from './groups.js';
 import { activityCharts, typeTable } from './activity.js';
@@ -31,12 +31,12 @@ import { newJobButton } from './new-job.js';
 import { queueTable } from './queues.js';
 import { noRunningJobs, whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
-import { count, errorSummary, firstLine, duration } from '../components/format.js';
+import { count, errorSummary, duration } from '../components/format.js';
 
 export interface OverviewActions {
   readonly perform: Perform;
   readonly setPaused: (queue: string, paused: boolean) => void;
-  readonly retry: (group: ErrorGroupDto) => void;
+  readonly retry: (list: Address) => void;
   readonly runNow: (list: Address) => void;
   readonly selectPeriod: (period: number | null) => void;
 }
@@ -46,7 +46,7 @@ export function overview(data: PageData, period: number | null, actions: Overvie
   const problems = findProblems(data);
   const endings = endingsLine(data);
   return html`<div class="now">
-      ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : calm(data)}
+      ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, data, actions)) : calm(data)}
       ${endings === null ? nothing : html`<p class="endings">${endings}</p>`}
     </div>
     <div class="page">
@@ -57,12 +57,12 @@ export function overview(data: PageData, period: number | null, actions: Overvie
           errors?.retrying &&
           html`<section>
             ${heading('Why jobs are retrying', html`<a href=${linkTo(retryList({}))}>Show all</a>`)}
-            ${errorList(errors.retrying.slice(0, 5), data.now)}
+            ${errorList(errors.retrying.slice(0, 5), data)}
           </section>`
         }
         <section>
           ${heading('Why jobs died', linkToAll({ view: 'jobs', state: 'dead' }, stats?.dead))}
-          ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5), data.now)}
+          ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5), data)}
         </section>
         <section>
           ${heading('Running longest', linkToAll({ view: 'workers' }, stats?.active))}
@@ -86,22 +86,27 @@ function linkToAll(list: Address, jobs: number | undefined): Content {
 }
 
 /** The overview lists this with its other problems. */
-export function incompleteNote({ isIncomplete, address }: PageData, actions: OverviewActions): Content {
-  return isIncomplete && address.view !== 'overview' ? html`<div class="now">${problemRow(INCOMPLETE, false, actions)}</div>` : nothing;
+export function incompleteNote(data: PageData, actions: OverviewActions): Content {
+  const { isIncomplete, address } = data;
+  return isIncomplete && address.view !== 'overview'
+    ? html`<div class="now">${problemRow(INCOMPLETE, false, data, actions)}</div>`
+    : nothing;
 }
 
 /** Repeats the failing types above the list of their jobs, with the same buttons. */
 export function retryProblems(data: PageData, actions: OverviewActions): Content {
   const { retrying: isListed, type } = data.address;
   const problems = isListed ? findProblems(data).filter(({ retrying }) => retrying && (!type || retrying.type === type)) : [];
-  return problems.length === 0 ? nothing : html`<div class="now">${problems.map((problem) => problemRow(problem, false, actions))}</div>`;
+  return problems.length === 0
+    ? nothing
+    : html`<div class="now">${problems.map((problem) => problemRow(problem, false, data, actions))}</div>`;
 }
 
 /** Repeats the problems of processes above the Workers view. */
 export function workerProblems(data: PageData, actions: OverviewActions): Content {
   const problems = findProblems(data).filter(({ shows }) => shows === 'workers');
   if (problems.length === 0) return nothing;
-  return html`<div class="now">${problems.map((problem) => problemRow({ ...problem, shows: undefined }, false, actions))}</div>`;
+  return html`<div class="now">${problems.map((problem) => problemRow({ ...problem, shows: undefined }, false, data, actions))}</div>`;
 }
 
 function calm(data: PageData): TemplateResult {
@@ -125,8 +130,9 @@ export function banner(tone: string, title: string, text: Content, action: Conte
   </div>`;
 }
 
-function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions): TemplateResult {
+function problemRow(problem: Problem, isFirst: boolean, { errors }: PageData, actions: OverviewActions): TemplateResult {
   const { tone, title, text, error, queue, type, isPaused, isUrgent = false, group, retrying, job, shows } = problem;
+  const deaths = group && addressOfGroup(group, errors);
   const retries = retrying && retryList(retrying);
   const errorLine = error === undefined ? nothing : html`<code><bdi>${errorSummary(error)}</bdi></code>`;
   return html`<div class="trouble ${tone} ${isFirst ? 'first' : ''}">
@@ -144,8 +150,8 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
     <div class="row">
       ${problem.culprits?.map((culprit) => groupButton(queue!, culprit, isFirst && isUrgent, actions.perform))}
       ${queue === undefined || shows || problem.culprits ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
-      ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
-      ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
+      ${deaths === undefined ? nothing : actionButton('Retry…', () => actions.retry(deaths))}
+      ${deaths === undefined ? nothing : html`<a class="b" href=${linkTo(deaths)}>Show jobs</a>`}
       ${retries === undefined ? nothing : actionButton('Run now…', () => actions.runNow(retries), isFirst && tone === 'done' ? 'main' : '')}
       ${retries === undefined ? nothing : html`<a class="b" href=${linkTo(retries)}>Show jobs</a>`}
       ${job === undefined ? nothing : html`<a class="b" href=${linkTo({ view: 'jobs', job })}>Show job</a>`}
@@ -209,14 +215,14 @@ function running(job: ListedJobDto, { now, processes }: PageData): TemplateResul
   </tr>`;
 }
 
-export function errorList(groups: readonly (ErrorGroupDto | RetryGroupDto)[], now: number): TemplateResult {
+export function errorList(groups: readonly (ErrorGroupDto | RetryGroupDto)[], { errors, now }: PageData): TemplateResult {
   const largest = Math.max(1, ...groups.map((group) => group.jobs));
   if (groups.length === 0) return html`<p><small>There are no dead jobs.</small></p>`;
   return html`<ul class="why">
     ${groups.map(
       (group) =>
         html`<li>
-          <a .style=${`--w:${(group.jobs / largest) * 100}%`} href=${linkToGroup(group)}>
+          <a .style=${`--w:${(group.jobs / largest) * 100}%`} href=${linkTo(addressOfGroup(group, errors))}>
             <b class="n">${count(group.jobs)}</b><code><bdi>${errorSummary(group.error)}</bdi></code
             ><small>${whereAndWhen(group, now)}</small>
           </a>
@@ -233,11 +239,4 @@ function whereAndWhen(group: ErrorGroupDto | RetryGroupDto, now: number): string
 
 function retryList({ queue, type }: Pick<Address, 'queue' | 'type'>): Address {
   return { view: 'jobs', retrying: 'true', queue, type };
-}
-
-export function linkToGroup(group: ErrorGroupDto | RetryGroupDto): string {
-  const { queue, type, error } = group;
-  const list: Address = 'last_hour' in group ? { view: 'jobs', state: 'dead', queue, type } : retryList(group);
-  // In a search, `…` matches anything. It keeps credentials and invisible characters out of the URL and the search field.
-  return linkTo({ ...list, text: escapeControls(maskText(firstLine(error), '…'), () => '…') });
 }

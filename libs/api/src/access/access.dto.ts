@@ -41,7 +41,7 @@ export interface AuditEntryDto {
   readonly action: string;
   /** The method and the path, such as `POST /jobs/a/delete`. */
   readonly call: string;
-  /** The filter and the other fields of the query and the body. Payloads are omitted, and long values are shortened. */
+  /** The filter and the other fields of the query and the body. Payloads are omitted, credentials are masked, and long values are shortened. */
   readonly input: Readonly<Record<string, unknown>>;
   /** Present if the call applied to a single job. It remains after the job has been deleted. */
   readonly job?: AuditedJobDto;

@@ -2,7 +2,7 @@ import { Injectable, Logger } from '@nestjs/common';
 import { InvalidArgumentError, OrchdError, StorageAdapter, type RecordChange } from '@orchd/storage/core';
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { escapeControls, maskMeta, STEP_FIELDS, TRACE_ENTRIES } from '../display/index.js';
+import { escapeControls, maskEntry, maskMeta, maskSearch, maskText, STEP_FIELDS, TRACE_ENTRIES } from '../display/index.js';
 import { isJsonObject } from '../validation/check.js';
 import { KEPT_ENTRIES, type AuditedJobDto, type AuditEntryDto } from './access.dto.js';
 
@@ -56,7 +56,7 @@ export class AuditTrail {
     for (let after: string | undefined; ;) {
       const wanted = limit - entries.length;
       const records = await this.storage.listRecords(AUDIT_KIND, { after, limit: wanted });
-      entries.push(...records.flatMap(({ text }) => parseEntry(text) ?? []));
+      entries.push(...records.flatMap(({ text }) => parseEntry(text) ?? []).map(withMasks));
       if (records.length < wanted || entries.length === limit) return entries;
       after = records.at(-1)!.name;
     }
@@ -115,7 +115,7 @@ const MAX = { text: 500, items: 20, input: 8000, meta: 2000 };
 /** On the storage stream, a bulk action makes one of these calls for each job. */
 const PER_JOB_CALLS = new Set(['cancel', 'promote', 'redrive', 'forget', 'deleteJob', 'updateJob'].map((name) => `storage.${name}`));
 
-/** Omits payloads and shortens long values. */
+/** Omits payloads, masks credentials and shortens long values. */
 function toEntry({ who, via, action, call, input, job, count, error }: AuditedChange, at: number): AuditEntryDto {
   return {
     at,
@@ -123,7 +123,7 @@ function toEntry({ who, via, action, call, input, job, count, error }: AuditedCh
     ...(via !== undefined && { via: shortened(via) }),
     action: shortened(action),
     call: shortened(call),
-    input: summary(input),
+    input: summary(maskInput(input)),
     ...(job !== undefined && { job: jobSummary(job) }),
     count,
     ...(error !== undefined && { error: shortened(error) }),
@@ -172,9 +172,28 @@ function actionOf({ who, via, call, input, error }: AuditEntryDto): unknown {
   return [who, via, call, error, Object.fromEntries(filter)];
 }
 
-function summary(input: AuditEntryDto['input']): AuditEntryDto['input'] {
+/** An entry that an earlier release has stored can hold credentials. */
+function withMasks(entry: AuditEntryDto): AuditEntryDto {
+  const { input, job } = entry;
+  return { ...entry, input: maskInput(input), ...(job && { job: jobSummary(job) }) };
+}
+
+/** Only the names in `meta` mark a value as secret. Other fields, such as the `key` of a group, must stay readable. */
+function maskInput(input: AuditEntryDto['input']): AuditEntryDto['input'] {
   const text = JSON.stringify(input, (key, value: unknown) => {
     if (key === 'payload') return '[omitted]';
+    if (key === 'meta' && isJsonObject(value)) return maskMeta(value as Record<string, string>);
+    if (key === 'meta' && Array.isArray(value)) return value.map((entry) => maskEntry(String(entry)));
+    if (typeof value !== 'string') return value;
+    // Truncated JSON cannot be parsed, so its `meta` cannot be masked by name.
+    if (key === 'truncated') return maskText(value.replace(/"meta":.*/s, '…'));
+    return key === 'meta' ? maskEntry(value) : key === 'text' ? maskSearch(value) : maskText(value);
+  });
+  return JSON.parse(text) as AuditEntryDto['input'];
+}
+
+function summary(input: AuditEntryDto['input']): AuditEntryDto['input'] {
+  const text = JSON.stringify(input, (_, value: unknown) => {
     if (typeof value === 'string') return shortened(value);
     const isLong = Array.isArray(value) && value.length > MAX.items;
     return isLong ? [...(value as unknown[]).slice(0, MAX.items), `and ${value.length - MAX.items} more`] : value;

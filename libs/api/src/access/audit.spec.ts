@@ -58,6 +58,29 @@ it('records the type and the masked meta of a single job, and keeps them after i
   expect(JSON.stringify([entries, lines])).not.toContain('hunter2');
 });
 
+it('masks credentials in the input before it shortens, logs and stores it', async () => {
+  const url = encodeURIComponent(`https://ada:hunter2${'x'.repeat(600)}@example.org`);
+  await api.call('PUT', '/schedules/s', as('operate'), { type: 't', cron: '0 0 1 1 *', meta: { password: 'hunter2', tenant: 'acme' } });
+  await api.call('POST', '/queues/mail/groups/pause?key=acme', as('operate'));
+  await api.call('POST', `/bulk/cancel?meta=password:hunter2&meta=order:4711&text=pwd:hunter2&error=${url}`, as('operate'));
+  expect((await trail()).map(({ input }) => input)).toMatchObject([
+    { meta: ['password:[secret]', 'order:4711'], text: 'pwd:[secret]', error: 'https://ada:[secret]@example.org' },
+    { key: 'acme' },
+    { meta: { password: '[secret]', tenant: 'acme' } },
+  ]);
+  expect(JSON.stringify([await storage.listRecords('audit'), lines])).not.toContain('hunter2');
+});
+
+it('masks the entries that were stored with credentials', async () => {
+  const inputs = [{ meta: 'password:hunter2' }, { meta: { password: 'hunter2' } }, { truncated: '{"meta":{"password":"hunter2' }];
+  for (const [i, input] of inputs.entries()) {
+    const text = JSON.stringify({ at: 1, who: 'ada', action: 'x', call: 'POST /x', input, count: 1 });
+    await storage.changeRecord({ kind: 'audit', name: `0${i}`, text });
+  }
+  expect(await trail()).toHaveLength(3);
+  expect(JSON.stringify(await trail())).not.toContain('hunter2');
+});
+
 it('covers exactly the routes that change something with the scope `operate`', async () => {
   const intercept = jest.spyOn(AuditInterceptor.prototype, 'intercept');
   for (const { method, path, scope } of ROUTES.filter((route) => route.method !== 'GET')) {

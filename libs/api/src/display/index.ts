@@ -2,6 +2,7 @@
 export { asSeen, type SeenJob } from './as-seen.js';
 export { addWarnings, asCounted, skippedJobsOf, warningTexts, type BulkWarnings, type SkippedJobs } from './bulk-confirmation.js';
 export { changedNothing, ERROR_STATUS, isOrchdError, unknownOutcomeText } from './error-codes.js';
+export { errorFilter } from './error-filter.js';
 export { STEP_FIELDS, TRACE_ENTRIES } from './hidden-fields.js';
 export {
   forgottenStepsText,
@@ -15,7 +16,7 @@ export {
 } from './job-wording.js';
 export { findJsonLoss } from './json-loss.js';
 export { keysText } from './key-wording.js';
-export { escapeControls, headerSecrets, maskerFor, maskJob, maskMeta, maskText } from './masking.js';
+export { escapeControls, headerSecrets, maskEntry, maskerFor, maskJob, maskMeta, maskSearch, maskText } from './masking.js';
 export { findRoundedInteger } from './rounded-integer.js';
 export { timelineScale, type TimelineSpan } from './timeline-scale.js';
 export { childLabel, entryText, stepSummary } from './timeline-wording.js';

@@ -46,6 +46,17 @@ export function maskMeta(meta: Readonly<Record<string, string>>): Record<string,
   return maskValue(meta) as Record<string, string>;
 }
 
+/** Masks an entry of `meta` that is written as `name:value`. A backslash escapes a colon in the name. */
+export function maskEntry(entry: string): string {
+  const name = /^(.*?)(?<!\\):/s.exec(entry)?.[1];
+  return name !== undefined && isSecretName(name) ? `${name}:${MASK}` : maskText(entry);
+}
+
+/** Masks the value of the `text` filter, which is either a part of an error message or an entry of `meta`. */
+export function maskSearch(text: string): string {
+  return /^[^\s:]+:\S/.test(text) ? maskEntry(text) : maskText(text);
+}
+
 /** These headers hold no credentials, and messages often need their values. */
 const PLAIN_HEADER = /^(accept|content-|idempotency-key$|user-agent$)/i;
 /** A shorter value of a header with an ordinary name is more likely a tenant or a version than a credential. */
@@ -99,13 +110,13 @@ export function maskJob<T extends { readonly type: string; readonly payload?: un
   const fields = Object.entries(job).map(([field, value]: [string, unknown]) => {
     if (field === 'payload' && isHttp)
       return [field, mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskPayloadText(text, mask)))];
-    if (field === 'timeline') return [field, (value as TimelineEntryDto[]).map((entry) => maskEntry(entry, mask))];
+    if (field === 'timeline') return [field, (value as TimelineEntryDto[]).map((entry) => maskTimelineEntry(entry, mask))];
     return [field, QUOTING_FIELDS.includes(field) && (isHttp || field !== 'result') ? mapLeaves(value, (text) => mask(text)) : value];
   });
   return Object.fromEntries(fields) as T;
 }
 
-function maskEntry(entry: TimelineEntryDto, mask: (text: string) => string): TimelineEntryDto {
+function maskTimelineEntry(entry: TimelineEntryDto, mask: (text: string) => string): TimelineEntryDto {
   const { name, error, value } = entry;
   return { ...entry, name: name && mask(name), error: error && mask(error), value: mapLeaves(value, (text) => mask(text)) };
 }

@@ -106,7 +106,7 @@ export interface FailingGroupDto {
 
 /** Dead jobs with the same queue, type and error. */
 export interface ErrorGroupDto {
-  /** The first line of the last error, with `…` for the parts that vary between jobs. It can be used as `text` in `GET /jobs`. */
+  /** The first line of the last error, with `…` for the parts that vary between jobs. It can be used as `error` in `GET /jobs`. */
   readonly error: string;
   readonly queue: string;
   readonly type: string;
