@@ -37,8 +37,7 @@ export async function editAndRetry(shown: OpenJob): Promise<void> {
     fields: [payloadField(job)],
     submitLabel: 'Save and retry',
     async submit({ payload }) {
-      const change = changeOf(stored, payload);
-      await assertSamePayload(stored, change);
+      const change = await checkedChangeOf(stored, payload);
       if (change) stored = await call<JobDto>('PATCH', pathOf('jobs', id), asSeen('update', shown), change);
       const changed = await actOn('retry', shown).catch((error: unknown) => {
         if (stored !== job && error instanceof Error) error.message = `The payload was saved, but the retry failed: ${error.message}`;
@@ -49,16 +48,18 @@ export async function editAndRetry(shown: OpenJob): Promise<void> {
     },
     alternative:
       hasSavedWork && !job.parent
-        ? { label: 'Start over', submit: ({ payload }) => startOver(shown, changeOf(stored, payload) ?? {}) }
+        ? { label: 'Start over', submit: async ({ payload }) => startOver(shown, (await checkedChangeOf(stored, payload)) ?? {}) }
         : undefined,
   });
   await offerToRetryParents(retried);
 }
 
-/** An edit changes neither the state nor the epoch. The job may already have the new payload, if the response to a save was lost. */
-async function assertSamePayload({ id, payload }: JobDto, change: { payload: unknown } | null): Promise<void> {
-  const current = JSON.stringify((await call<JobDto>('GET', pathOf('jobs', id))).payload);
-  if (current === JSON.stringify(payload) || current === JSON.stringify(change?.payload)) return;
+/** Rejects if somebody else has edited the payload, which changes neither the state nor the epoch. */
+async function checkedChangeOf(job: JobDto, text: string): Promise<{ payload: unknown } | null> {
+  const change = changeOf(job, text);
+  const current = JSON.stringify((await call<JobDto>('GET', pathOf('jobs', job.id))).payload);
+  // The job already has the new payload if the response to an earlier save was lost.
+  if (current === JSON.stringify(job.payload) || current === JSON.stringify(change?.payload)) return change;
   throw new ApiError(409, 'conflict', 'The payload has been changed in the meantime. Open this form again to see it.');
 }
 
