@@ -1,6 +1,6 @@
 import { ApiError, failureText } from '../data/api.js';
 import { dialogElement, showDialog } from './dialog.js';
-import { button, html, nothing, render, type Content, type TemplateResult } from './elements.js';
+import { button, html, nothing, render, toast, type Content, type TemplateResult } from './elements.js';
 
 export interface Field<Name extends string> {
   /** An error of the API about a field with this name appears next to it. */
@@ -70,6 +70,8 @@ export async function openForm<Name extends string>({ title, text, fields, submi
       if (!isClosed) dialog.close();
     } catch (error) {
       failure = error instanceof ApiError ? error : new ApiError(0, '', failureText(error));
+      // A change of the address can close the form while its request is running.
+      if (isClosed) toast(failure.message);
       draw();
       dialog.querySelector<HTMLElement>('[aria-invalid=true]')?.focus();
     }

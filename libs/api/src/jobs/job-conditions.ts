@@ -15,6 +15,5 @@ export async function assertAsSeen(queue: QueueService, id: string, seen: JobCon
   const job = states === undefined && seen.epoch === undefined ? null : await queue.getWithPlaceholders(id);
   if (job === null) return;
   if (states && !states.includes(job.state)) throw new OrchdError('conflict', `job ${id} is now ${job.state}, not ${states.join(' or ')}`);
-  if (seen.epoch !== undefined && seen.epoch !== job.epoch)
-    throw new OrchdError('conflict', `job ${id} has run again in the meantime (its epoch is ${job.epoch}, not ${seen.epoch})`);
+  if (seen.epoch !== undefined && seen.epoch !== job.epoch) throw new OrchdError('conflict', `job ${id} has run again in the meantime`);
 }
