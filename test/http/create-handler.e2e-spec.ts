@@ -199,6 +199,26 @@ describeWith([CHROMIUM], 'createHandler, in a browser', () => {
       expect(complaints).toEqual([]);
     });
 
+    it('changes nothing from an open page after the user has lost the scope or logged out', async () => {
+      const { body } = await host.call('POST', '/jobs', 'enqueue', LATER);
+      const { page } = await openAs('read-operate', `/#/jobs?job=${String(body.id)}`);
+      const runNow = page.locator('article').getByRole('button', { name: 'Run now' }).first();
+      await runNow.waitFor();
+      // The page keeps its buttons until it learns of the new scopes.
+      const access = (await host.call('GET', '/access', 'read-operate')).body;
+      await page.route('**/access', (route) => route.fulfill({ json: access }));
+      await page.context().addCookies([{ name: 'user', value: 'read', domain: '127.0.0.1', path: '/' }]);
+      await runNow.click();
+      await page.locator('#say', { hasText: 'operate' }).waitFor();
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
+      await page.locator('text=signed in as read, read-only').waitFor();
+      expect(await runNow.count()).toBe(0);
+      await page.context().clearCookies();
+      await page.locator('text=You may not view the dashboard').waitFor();
+      expect(await page.locator('article').count()).toBe(0);
+      expect((await host.call('GET', `/jobs/${String(body.id)}`, 'read')).body).toMatchObject({ state: 'delayed' });
+    });
+
     it.each([...SCOPES, ''])('gives the user "%s" only the rights of that scope', async (user) => {
       const { page } = await openAs(user);
       await page.locator(user === 'read' ? 'text=signed in as read, read-only' : 'text=You may not view the dashboard').waitFor();
