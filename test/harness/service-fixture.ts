@@ -51,6 +51,13 @@ export class ServiceFixture {
     return service;
   }
 
+  /** Runs a client command against a service, and resolves when it has exited. */
+  async command(service: ServiceProcess, ...flags: string[]): Promise<ServiceProcess> {
+    const command = this.launchBare({ flags, env: { ORCHD_URL: service.url } });
+    await command.exited;
+    return command;
+  }
+
   /** Resolves when the service is ready. */
   start(options: ServiceOptions = {}): Promise<ServiceProcess> {
     return this.launch(options).ready();

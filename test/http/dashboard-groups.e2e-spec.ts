@@ -36,8 +36,10 @@ describeWith([CHROMIUM], 'groups on the dashboard', () => {
     const viewport = { width: 390, height: 844 };
     const { page } = await open(`${service.url}/dashboard#/groups?queue=default`, { viewport, bypassCSP: true });
     await page.locator('text=No group has waiting jobs').waitFor();
-    await page.fill('[type=search]', 'initech');
+    await page.fill('[type=search]', 'initech ');
     await page.keyboard.press('Enter');
+    await page.locator('text=No jobs wait under this exact key').waitFor();
+    expect([new URL(page.url()).hash, await page.locator('.groups').count()]).toEqual(['#/groups?queue=default&group=initech', 0]);
     await page.getByRole('button', { name: 'Pause initech' }).click();
     await page.locator('text=until it is resumed').waitFor();
     // A list is partial only in a queue that is too large for a test.
@@ -53,6 +55,23 @@ describeWith([CHROMIUM], 'groups on the dashboard', () => {
     await page.click('.rail >> text=Overview');
     await page.locator('h2', { hasText: 'Largest groups in default' }).waitFor();
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(viewport.width);
+  });
+
+  it('lists a small paused group first, and says that the list is cut', async () => {
+    const service = await orchd.start({ flags: ['--role', 'api'] });
+    const jobs = Array.from({ length: 110 }, (_, i) =>
+      jobsOf(i === 109 ? 2 : 3, { type: 'mail', group: { key: `tenant-${i}`, limit: 1 } }),
+    );
+    await service.post('/jobs/batch', { jobs: jobs.flat() });
+    await service.post('/queues/default/groups/pause?key=tenant-109');
+    const { page } = await open(`${service.url}/dashboard#/groups?queue=default`);
+    await page.locator('text=Only the first 100 groups are listed').waitFor();
+    expect(await page.locator('.groups tbody th').first().innerText()).toBe('tenant-109');
+    const listed = await orchd.command(service, 'groups', 'list', 'default');
+    expect(listed.stdout).toMatch(/^GROUP.*\ntenant-109 .*paused/);
+    expect(listed.stderr).toContain('the list is cut after 20 groups');
+    const missing = await orchd.command(service, 'groups', 'list', 'default', '--group', 'Tenant-1');
+    expect(missing.stdout).toContain('No jobs wait under this exact key');
   });
 
   it('does not call a waiting parent scheduled, and lists delayed jobs by what they wait for', async () => {

@@ -553,9 +553,9 @@ export class QueueService {
 
   /** Lists the groups of a queue that have the most waiting jobs, and why they wait. In a very large queue the list can be partial. */
   async groups(queue: string, query: GroupQuery = {}): Promise<GroupList> {
-    checkOptionNames('groups', query, ['limit', 'key']);
-    const { limit, key } = query;
-    return this.storage.groups(queue, { limit, key: key === undefined ? key : searchedKey('key', key) });
+    checkOptionNames('groups', query, ['limit', 'key', 'pausedFirst']);
+    const { key } = query;
+    return this.storage.groups(queue, { ...query, key: key === undefined ? key : searchedKey('key', key) });
   }
 
   /**

@@ -84,7 +84,7 @@ export class CliCommand extends Command {
     for (const use of this.#lineage().flatMap((command) => command.flagUses)) {
       const name = use.option.name();
       if (lacksValue(use, argv)) throw new UsageError(`--${name} needs a value`);
-      if (use.value !== undefined && seen.has(name)) throw new UsageError(`--${name} can be given only once`);
+      if (use.value !== undefined && !use.option.variadic && seen.has(name)) throw new UsageError(`--${name} can be given only once`);
       seen.add(name);
     }
   }

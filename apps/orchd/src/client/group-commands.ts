@@ -1,11 +1,14 @@
 import type { GroupListDto, GroupStatusDto, PausableGroupDto } from '@orchd/api';
 import type { Command } from 'commander';
-import { age, firstLine, table } from '../cli/text.js';
+import { report } from '../cli/output.js';
+import { age, counted, firstLine, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { pathOf } from './service-client.js';
 import { duration, freeText, positiveNumber } from './values.js';
 
 const KEY_WIDTH = 255;
+const DEFAULT_LIMIT = 20;
+const NO_JOBS_UNDER_KEY = 'No jobs wait under this exact key. Keys are case-sensitive.\n';
 const HOLDS = { rate: 'its rate', rate_limited: 'rate limited', paused: 'paused' } as const;
 
 export function addGroupCommands(program: Command): void {
@@ -13,8 +16,8 @@ export function addGroupCommands(program: Command): void {
   clientCommand(
     groups
       .command('list <queue>')
-      .description('show the groups with the most waiting jobs, and why they wait')
-      .option('--limit <n>', 'how many groups to show (default: 20)')
+      .description('show the paused groups and those with the most waiting jobs, and why they wait')
+      .option('--limit <n>', `how many groups to show, up to 100 (default: ${DEFAULT_LIMIT})`)
       .option('--group <key>', 'show only this group'),
     list,
   );
@@ -29,10 +32,12 @@ export function addGroupCommands(program: Command): void {
 }
 
 async function list({ flags, service, answer }: ClientContext<{ limit?: string; group?: string }>, queue: string): Promise<void> {
-  const limit = flags.limit === undefined ? undefined : positiveNumber(flags.limit, '--limit');
+  const limit = flags.limit === undefined ? DEFAULT_LIMIT : positiveNumber(flags.limit, '--limit');
   const key = flags.group === undefined ? undefined : freeText(flags.group, '--group');
-  const found = await service.get<GroupListDto>(`${pathOf('queues', queue)}/groups`, { limit, key });
-  answer(found, () => groupTable(found));
+  const found = await service.get<GroupListDto>(`${pathOf('queues', queue)}/groups`, { limit, key, paused_first: 'true' });
+  answer(found, () => (key !== undefined && found.groups.length === 0 ? NO_JOBS_UNDER_KEY : groupTable(found)));
+  if (key === undefined && found.groups.length === limit)
+    report(`the list is cut after ${counted(limit, 'group')}; --limit shows up to 100, and --group finds any`);
 }
 
 function groupTable({ groups, partial }: GroupListDto): string {

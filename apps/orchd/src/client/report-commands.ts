@@ -21,9 +21,11 @@ import { clientCommand, type ClientContext } from './client-command.js';
 import { fleetSummary, rateTable, typeTable } from './fleet-text.js';
 import { errorFlags } from './job-selection.js';
 import { backlogOf, queueTable } from './queue-commands.js';
+import { positiveNumber } from './values.js';
 import type { ServiceClient } from './service-client.js';
 
 const ERROR_WIDTH = 100;
+const DEFAULT_AUDIT_ENTRIES = 100;
 
 export function addReportCommands(program: Command): void {
   clientCommand(program.command('errors').description('group retrying and dead jobs by error, most frequent first'), showErrors);
@@ -32,7 +34,7 @@ export function addReportCommands(program: Command): void {
     top,
   );
   const audit = clientCommand(program.command('audit').description('show who changed what, newest first'), showAudit);
-  audit.option('--limit <n>', 'number of changes to show, up to 1000 (default: 100)');
+  audit.option('--limit <n>', `number of changes to show, up to 1000 (default: ${DEFAULT_AUDIT_ENTRIES})`);
 }
 
 async function showErrors({ service, answer, isJson }: ClientContext): Promise<void> {
@@ -179,7 +181,8 @@ function screen({ stats, queues, partial, activity, processes }: TopFacts): stri
 }
 
 async function showAudit({ service, flags, answer }: ClientContext<{ limit?: string }>): Promise<void> {
-  const { entries } = await service.get<AuditDto>('/audit', { limit: flags.limit });
+  const limit = flags.limit === undefined ? DEFAULT_AUDIT_ENTRIES : positiveNumber(flags.limit, '--limit');
+  const { entries } = await service.get<AuditDto>('/audit', { limit });
   const rows = entries.map(({ at, who, via, call, input, job, count, error }) => {
     const meta = Object.entries(job?.meta ?? {}).map(([name, value]) => `${name}:${value}`);
     const details = [job?.type, ...meta, Object.keys(input).length > 0 && JSON.stringify(input)].filter(Boolean).join(' ');
@@ -189,4 +192,5 @@ async function showAudit({ service, flags, answer }: ClientContext<{ limit?: str
   answer(entries, () =>
     entries.length === 0 ? 'No changes have been recorded.\n' : table(['TIME', 'WHO', 'CALL', 'COUNT', 'DETAILS'], rows),
   );
+  if (entries.length === limit) report(`the list is cut after the newest ${counted(limit, 'change')}; --limit shows up to 1000`);
 }

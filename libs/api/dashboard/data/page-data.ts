@@ -25,9 +25,9 @@ import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 
 /** This is the largest page that the API returns. The Jobs view shows the rest. */
 const MAX_ACTIVE = 1000;
-const MAX_ERRORS = 20;
-const GROUPS = { listed: 100, onOverview: 5 };
-const AUDIT_ENTRIES = { listed: 200, searched: 1000 };
+export const MAX_ERRORS = 20;
+export const GROUPS = { listed: 100, onOverview: 5 };
+export const AUDIT_ENTRIES = { listed: 200, searched: 1000 };
 
 /** Everything that a view shows. A part that is null is unknown, because it is still loading or could not be loaded. */
 export interface PageData extends Facts, Omit<QueueListDto, 'queues'> {
@@ -144,7 +144,7 @@ async function loadSlowFacts(data: PageData, report: (part: Partial<PageData>) =
     counted(refresh, getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
       if (update(list ?? {}) && list && view === 'overview') await updateGroups(mostParked(list.queues), { limit: GROUPS.onOverview });
     }),
-    view === 'groups' && updateGroups([{ queue: queue ?? 'default' }], { limit: GROUPS.listed, key: address.group }),
+    view === 'groups' && updateGroups([{ queue: queue ?? 'default' }], { limit: GROUPS.listed, key: address.group, paused_first: 'true' }),
     refresh.part(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS }), data.errors).then(updateErrors),
     lastHour && refresh.part(lastHour, data.activity).then((activity) => update({ activity })),
     selected && refresh.part(selected, data.charted).then((charted) => update({ charted })),

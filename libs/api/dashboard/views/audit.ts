@@ -3,7 +3,7 @@ import { STEP_FIELDS } from '@orchd/api/display';
 import { linkTo } from '../data/address.js';
 import { html, mark, nothing, tableHead, type TemplateResult } from '../components/elements.js';
 import { count, dateTime } from '../components/format.js';
-import type { PageData } from '../data/page-data.js';
+import { AUDIT_ENTRIES, type PageData } from '../data/page-data.js';
 
 /** Describes the common calls in words. `$1` and `$2` are parts of the path. */
 const WORDINGS: readonly (readonly [RegExp, string])[] = [
@@ -33,6 +33,10 @@ export function audit({ audit: entries, address: { text = '' } }: PageData): Tem
   const none = text
     ? `No recent change mentions “${text}”. A bulk action is recorded with its filter, not with the IDs of its jobs.`
     : 'No operator has made a change through the API, the dashboard or the command line.';
+  const limit = AUDIT_ENTRIES[text ? 'searched' : 'listed'];
+  const cut = text
+    ? `Only the newest ${count(limit)} entries were searched.`
+    : `Only the newest ${count(limit)} entries are listed. A search covers the newest ${count(AUDIT_ENTRIES.searched)}.`;
   const table = html`<table class="cards" aria-label="Changes, newest first">
     ${tableHead({ Change: '', Who: '', Count: 'n', When: 'n' })}
     <tbody>
@@ -44,6 +48,7 @@ export function audit({ audit: entries, address: { text = '' } }: PageData): Tem
       <h1>Recent changes</h1>
       <input type="search" .value=${text} placeholder="Name, job or filter" aria-label="Find changes" @change=${find} />
     </div>
+    ${entries?.length === limit ? html`<p>${mark('waiting', 'Partial list.')} ${cut}</p>` : nothing}
     ${changes.length > 0 ? table : html`<p class="empty">${entries === null ? 'The audit trail is unavailable.' : none}</p>`}
   </div>`;
 }

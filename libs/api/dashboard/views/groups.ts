@@ -6,7 +6,7 @@ import type { Content, Perform, TemplateResult } from '../components/elements.js
 import { clock, count, dateTime, duration } from '../components/format.js';
 import { linkTo } from '../data/address.js';
 import { pathOf } from '../data/api.js';
-import type { PageData } from '../data/page-data.js';
+import { GROUPS, type PageData } from '../data/page-data.js';
 import { setPaused } from './pausing.js';
 import { pauseMark, rateLimitNote } from './queues.js';
 
@@ -17,12 +17,13 @@ const SAME_DAY_MS = 12 * 3_600_000;
 export function groups(data: PageData, perform: Perform): TemplateResult {
   const { address, queues, now } = data;
   const { queue = 'default', group: key = '' } = address;
-  const find = (event: Event) => (location.hash = linkTo({ view: 'groups', queue, group: (event.target as HTMLInputElement).value }));
+  const find = (event: Event) =>
+    (location.hash = linkTo({ view: 'groups', queue, group: (event.target as HTMLInputElement).value.trim() }));
   const counts = queues.find((one) => one.queue === queue);
   return html`<div class="page list slim">
     <div>
       <h1>Groups in ${queue}</h1>
-      <p>The groups with the most waiting jobs come first. ${rateLimitNote(queue, data)} ${pauseMark(counts, now)}</p>
+      <p>Paused groups come first, and then those with the most waiting jobs. ${rateLimitNote(queue, data)} ${pauseMark(counts, now)}</p>
     </div>
     <input
       class="key"
@@ -40,10 +41,21 @@ function content(queue: string, key: string, { groups: lists, now }: PageData, p
   const list = lists.get(queue);
   if (list === undefined) return html`<p class="empty">Loading…</p>`;
   if (typeof list === 'string') return html`<p class="empty">The groups are unavailable: ${list}</p>`;
-  if (list.groups.length > 0 || (list.partial && key === '')) return groupTable(queue, list, now, perform);
+  const cut = html`<p>
+    ${mark('waiting', 'Partial list.')} Only the first ${GROUPS.listed} groups are listed. Search for a key to find another.
+  </p>`;
+  if (list.groups.length > 0 || (list.partial && key === ''))
+    return html`${list.groups.length === GROUPS.listed ? cut : nothing} ${groupTable(queue, list, now, perform)}`;
   if (key === '') return html`<p class="empty">No group has waiting jobs or is paused.</p>`;
   // A group that is keeping up is not listed, but an operator may still have to pause it.
-  return groupTable(queue, { ...list, groups: [{ key, waiting: 0, slots: 0, oldest_at: null, hold: null }] }, now, perform);
+  return html`<div class="empty">
+    <h2>No jobs wait under this exact key</h2>
+    <p>Keys are case-sensitive. A pause holds back only the jobs that have exactly this key.</p>
+    <p class="row">
+      ${groupButton(queue, { key, paused: false }, false, perform)}
+      <a class="b" href=${linkTo({ view: 'jobs', queue, group: key })}>Show jobs</a>
+    </p>
+  </div>`;
 }
 
 /** The overview's sections for the queues in which jobs wait for their group. */
@@ -102,7 +114,12 @@ function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content 
 }
 
 /** A button that pauses or resumes a failing group. There is none if the group's state is unknown. */
-export function groupButton(queue: string, { key, paused }: FailingGroupDto, isMain: boolean, perform: Perform): Content {
+export function groupButton(
+  queue: string,
+  { key, paused }: Pick<FailingGroupDto, 'key' | 'paused'>,
+  isMain: boolean,
+  perform: Perform,
+): Content {
   if (paused === undefined) return nothing;
   const label = html`<bdi>${paused ? 'Resume' : 'Pause'} ${maskText(key)}</bdi>${screenReaderText(` in ${queue}`)}`;
   return actionButton(label, () => setGroupPaused(queue, { key }, !paused, perform), isMain && !paused ? 'main' : '');

@@ -31,7 +31,7 @@ import {
 import { isNarrowed, linkTo, listWith, withJob, type Address } from '../data/address.js';
 import { mayOperate } from '../data/api.js';
 import { PAGE_SIZE, sortsWithin, type Found } from '../data/job-search.js';
-import type { PageData } from '../data/page-data.js';
+import { MAX_ERRORS, type PageData } from '../data/page-data.js';
 import { newJobButton } from './new-job.js';
 import { errorList } from './overview.js';
 import { whereItRuns } from './workers.js';
@@ -83,7 +83,7 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
     ${
       state === 'dead' && isPlain && errors !== null && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
-            ${heading(`${errors.errors.length} different errors`, errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing, 'h-why')}
+            ${heading(errors.errors.length < MAX_ERRORS ? `${errors.errors.length} different errors` : `The top ${MAX_ERRORS} errors`, errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing, 'h-why')}
             ${errorList(errors.errors, data)}
           </section>`
         : nothing

@@ -1,5 +1,5 @@
 import { LIMITS } from '@orchd/storage/core';
-import { IsDefined, Length } from 'class-validator';
+import { IsDefined, IsIn, Length } from 'class-validator';
 import { MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
 import { IsInteger } from '../validation/dto-check.js';
 
@@ -47,6 +47,10 @@ export class ListGroupsQueryDto {
   /** Selects only the group with this key. */
   @Length(1, MAX_KEY_LENGTH)
   readonly key?: string;
+
+  /** Lists paused groups before all others, so that `limit` does not hide them. */
+  @IsIn(['true', 'false'])
+  readonly paused_first?: 'true' | 'false';
 }
 
 /** The query parameters of `POST /queues/{queue}/groups/resume`. */

@@ -16,7 +16,8 @@ export class GroupsController {
   @Get(':queue/groups')
   @Operation({ id: 'listGroups', scope: 'read', query: ListGroupsQueryDto, responses: { 200: 'The groups.' } })
   async list(@Req() http: HttpRequest<'queue'>): Promise<GroupListDto> {
-    const { groups, isPartial } = await this.queue.groups(http.params.queue, readQuery(ListGroupsQueryDto, http));
+    const { limit, key, paused_first: pausedFirst } = readQuery(ListGroupsQueryDto, http);
+    const { groups, isPartial } = await this.queue.groups(http.params.queue, { limit, key, pausedFirst: pausedFirst === 'true' });
     return { groups: groups.map(toGroupStatusDto), partial: isPartial };
   }
 

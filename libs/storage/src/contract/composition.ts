@@ -34,6 +34,8 @@ export interface GroupQuery {
   readonly limit?: number;
   /** Selects only the group with this key. */
   readonly key?: string;
+  /** Lists paused groups before all others, so that `limit` does not hide them. Defaults to false. */
+  readonly pausedFirst?: boolean;
 }
 
 /** A group that has jobs in its wait queue, or is paused. */
@@ -51,7 +53,7 @@ export interface GroupStatus {
 
 /** The largest groups of a queue. */
 export interface GroupList {
-  /** Sorted by the number of waiting jobs, highest first, and then by key. */
+  /** Sorted by the number of waiting jobs, highest first, and then by key. `pausedFirst` takes precedence. */
   readonly groups: readonly GroupStatus[];
   /** True if there was too much to examine. A larger group may then be missing, and the counts are lower bounds. */
   readonly isPartial: boolean;

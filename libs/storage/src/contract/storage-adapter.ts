@@ -389,9 +389,14 @@ export abstract class StorageAdapter extends StorageCoordination {
   }
 
   /** Returns the groups of a queue that have the most waiting jobs. It may examine only part of a large queue, and never waits for the disk. */
-  groups(queue: string, { limit = 20, key }: GroupQuery = {}): Promise<GroupList> {
+  groups(queue: string, { limit = 20, key, pausedFirst }: GroupQuery = {}): Promise<GroupList> {
     return this.call(() =>
-      this.doGroups(checkQueue(queue), checkLimit('limit', limit, LIMITS.groups), key === undefined ? undefined : checkKey('key', key)),
+      this.doGroups(
+        checkQueue(queue),
+        checkLimit('limit', limit, LIMITS.groups),
+        key === undefined ? undefined : checkKey('key', key),
+        pausedFirst === true,
+      ),
     );
   }
 

@@ -286,7 +286,7 @@ export abstract class StorageBackend {
   }
 
   /** Override this for the `groupHolds` capability. */
-  protected doGroups(_queue: string, _limit: number, _key?: string): Promise<GroupList> {
+  protected doGroups(_queue: string, _limit: number, _key?: string, _pausedFirst?: boolean): Promise<GroupList> {
     return Promise.reject(unsupported(this.capabilities, 'groupHolds', 'queue'));
   }
 

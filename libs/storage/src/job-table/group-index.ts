@@ -1,4 +1,4 @@
-import type { GroupList, GroupStatus } from '../contract/index.js';
+import type { GroupList, GroupQuery, GroupStatus } from '../contract/index.js';
 import { DEBOUNCE_GROUP_PREFIX } from '../contract/debounce-group.js';
 import { GroupTime, restAfterAdmission, restAfterRefund, type HoldRequest } from './group-time.js';
 import type { JobEntry } from './job-entry.js';
@@ -208,15 +208,19 @@ export class GroupIndex {
   }
 
   /** Returns the groups of a queue that have parked jobs or are paused, largest first. */
-  list(queue: string, limit: number, key: string | undefined, now: Now): GroupList {
+  list(queue: string, { limit, key, pausedFirst }: GroupQuery & { limit: number }, now: Now): GroupList {
+    const isPaused = (group: Group): boolean => isHeld(group, now) && group.time!.stored.reason === 'paused';
+    const precedes = (left: Group, right: Group): boolean => {
+      if (pausedFirst && isPaused(left) !== isPaused(right)) return isPaused(left);
+      return left.parked === right.parked ? left.key < right.key : left.parked > right.parked;
+    };
     const groups = this.#queues.get(queue) ?? new Map<string, Group>();
     const largest: Group[] = [];
     let examined = 0;
     for (const group of key === undefined ? groups.values() : [groups.get(key)]) {
       if (++examined > LISTED_FROM) break;
-      if (group === undefined || (group.parked === 0 && !(isHeld(group, now) && group.time!.stored.reason === 'paused'))) continue;
-      const at =
-        largest.findLastIndex((other) => (other.parked === group.parked ? other.key < group.key : other.parked > group.parked)) + 1;
+      if (group === undefined || (group.parked === 0 && !isPaused(group))) continue;
+      const at = largest.findLastIndex((other) => precedes(other, group)) + 1;
       if (at === limit) continue;
       largest.splice(at, 0, group);
       if (largest.length > limit) largest.pop();

@@ -267,8 +267,8 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     return this.#reader.signals(id, query);
   }
 
-  protected override async doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
-    return this.#table.jobs.states.groups.list(queue, limit, key, this.#now());
+  protected override async doGroups(queue: string, limit: number, key?: string, pausedFirst = false): Promise<GroupList> {
+    return this.#table.jobs.states.groups.list(queue, { limit, key, pausedFirst }, this.#now());
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {

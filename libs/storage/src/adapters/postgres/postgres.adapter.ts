@@ -437,8 +437,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#outage.urgently(() => this.#groups.refund(lease, claimedWithRate));
   }
 
-  protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
-    return this.#outage.read(() => this.#groups.list(queue, limit, key));
+  protected override doGroups(queue: string, limit: number, key?: string, pausedFirst = false): Promise<GroupList> {
+    return this.#outage.read(() => this.#groups.list(queue, limit, key, pausedFirst));
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {

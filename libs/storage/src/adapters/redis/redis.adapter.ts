@@ -384,8 +384,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#outage.read(() => this.#largeReads.signals(id, query));
   }
 
-  protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
-    return this.#outage.read(() => this.#largeReads.groups(queue, limit, key));
+  protected override doGroups(queue: string, limit: number, key?: string, pausedFirst = false): Promise<GroupList> {
+    return this.#outage.read(() => this.#largeReads.groups(queue, limit, key, pausedFirst));
   }
 
   protected override async doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {

@@ -379,6 +379,7 @@ export const groupHolds: KitChapter = {
         const head = (await bench.all({ queue: 'default', state: 'delayed' })).find(({ group }) => group?.key === 'a');
         assert.deepEqual([groups[1]!.oldestAt, groups[3]!.oldestAt], [head!.runAt, null]);
         assert.deepEqual((await bench.adapter.groups('default', { limit: 2 })).groups, groups.slice(0, 2));
+        assert.deepEqual((await bench.adapter.groups('default', { limit: 2, pausedFirst: true })).groups, [groups[3], groups[0]]);
         for (const group of groups) assert.deepEqual((await bench.adapter.groups('default', { key: group.key })).groups, [group]);
         await resume(bench);
         await bench.adapter.pauseGroup('default', 'expired', { forMs: 1 });

@@ -50,7 +50,10 @@ holds AS MATERIALIZED (
   WHERE queue = $1 AND grp >= coalesce($3, '') ORDER BY grp LIMIT CASE WHEN $3 IS NULL THEN ${EXAMINED.groups} ELSE 1 END
 ),`;
 
-/** Lists the $2 largest groups of queue $1, or only group $3 unless that is null. It returns at least one row, which reports `is_partial`. */
+/**
+ * Lists the $2 largest groups of queue $1, or only group $3 unless that is null. If $4 is true, paused groups come first.
+ * It returns at least one row, which reports `is_partial`.
+ */
 const LIST_GROUPS = prepare('orchd_list_groups', 'scan').as(`
 WITH RECURSIVE walked (grp, waiting, next, groups, jobs) AS (
   SELECT NULL::text COLLATE "C", 0::bigint, coalesce($3::text, ${nextGroup(`grp >= ''`)}) COLLATE "C", 0, 0::bigint
@@ -62,10 +65,10 @@ WITH RECURSIVE walked (grp, waiting, next, groups, jobs) AS (
   WHERE next IS NOT NULL AND groups < ${EXAMINED.groups} AND jobs < ${EXAMINED.jobs}
 ),${HOLDS}
 largest AS MATERIALIZED (
-  SELECT grp AS key, max(waiting) AS waiting FROM (
-    SELECT grp, waiting FROM walked WHERE waiting > 0
-    UNION ALL SELECT grp, 0 FROM holds WHERE is_paused AND grp = coalesce($3, grp)
-  ) AS listed GROUP BY grp ORDER BY 2 DESC, 1 LIMIT $2
+  SELECT grp AS key, max(waiting) AS waiting, bool_or(is_first) AS is_first FROM (
+    SELECT grp, waiting, false AS is_first FROM walked WHERE waiting > 0
+    UNION ALL SELECT grp, 0, $4::boolean FROM holds WHERE is_paused AND grp = coalesce($3, grp)
+  ) AS listed GROUP BY grp ORDER BY 3 DESC, 2 DESC, 1 LIMIT $2
 ),
 search AS (
   SELECT (SELECT next FROM walked ORDER BY groups DESC LIMIT 1) IS NOT NULL OR (SELECT max(waiting) FROM walked) = ${EXAMINED.jobsPerGroup}
@@ -76,7 +79,7 @@ SELECT is_partial, key, waiting, ${countSlots('$1', 'key')} AS slots,
   reason, ceil(until)::bigint AS until
 FROM search LEFT JOIN largest ON true
   LEFT JOIN LATERAL (SELECT * FROM orchd.group_hold WHERE queue = $1 AND grp = key AND until > ${NOW} OFFSET 0) AS hold ON true
-ORDER BY waiting DESC, key`);
+ORDER BY is_first DESC, waiting DESC, key`);
 
 interface GroupRow {
   readonly is_partial: boolean;
@@ -148,8 +151,8 @@ export class GroupCalls {
     await this.reconcile();
   }
 
-  async list(queue: string, limit: number, key?: string): Promise<GroupList> {
-    const rows = await this.connections.run<GroupRow>(LIST_GROUPS, [queue, limit, key && encodeText(key)]);
+  async list(queue: string, limit: number, key: string | undefined, pausedFirst: boolean): Promise<GroupList> {
+    const rows = await this.connections.run<GroupRow>(LIST_GROUPS, [queue, limit, key && encodeText(key), pausedFirst]);
     return { groups: rows.filter((row) => row.key !== null).map(groupStatusOf), isPartial: rows[0]!.is_partial };
   }
 }

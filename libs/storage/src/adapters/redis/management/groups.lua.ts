@@ -80,7 +80,7 @@ reconcile()
  * Finds the largest groups of a queue. An index of their sizes would slow down every job of a group. The script samples
  * the queue's parked jobs instead, so the larger a group is, the more likely it is found. Its counts are exact.
  *
- * - Arguments: the queue, the key (empty for any), and the number of groups.
+ * - Arguments: the queue, the key (empty for any), the number of groups, and 1 to list paused groups first.
  * - Reads: `delayed`, the hashes of the sampled jobs, and the keys of their groups and of the paused groups.
  * - Reply: a `GroupReply` for each group, largest first, and 1 if a group may be missing.
  */
@@ -89,7 +89,7 @@ export const largestGroups = script(
   'read',
   [NAMES, CLOCK, FIELDS, READ_JOB, COMPOSED_KEYS, PARKED_SCORE, READ_HOLD],
   `
-local queue, only_key, limit = ARGV[1], ARGV[2], tonumber(ARGV[3])
+local queue, only_key, limit, paused_first = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4] == '1'
 local found, is_known, found_jobs = {}, {}, 0
 
 local function hold_of(name) return parse_hold(redis.call('GET', composed_key('hold', name))) end
@@ -98,9 +98,10 @@ local function examine(name)
   if is_known[name] then return end
   is_known[name] = true
   local waiting = redis.call('ZCARD', composed_key('wait', name))
-  local hold = waiting == 0 and hold_of(name)
-  if hold and not (hold.reason == 'paused' and held_until(hold)) then return end
-  found[#found + 1], found_jobs = { name = name, waiting = waiting }, found_jobs + waiting
+  local hold = (waiting == 0 or paused_first) and hold_of(name)
+  local is_paused = hold and hold.reason == 'paused' and held_until(hold) and true or false
+  if waiting == 0 and not is_paused then return end
+  found[#found + 1], found_jobs = { name = name, waiting = waiting, is_first = paused_first and is_paused }, found_jobs + waiting
 end
 
 local function examine_group_of(id)
@@ -128,6 +129,7 @@ end
 
 -- The operator < would compare by the server's locale.
 local function precedes(left, right)
+  if left.is_first ~= right.is_first then return left.is_first end
   if left.waiting ~= right.waiting then return left.waiting > right.waiting end
   local at = #queue + 2
   while at <= #left.name and string.byte(left.name, at) == string.byte(right.name, at) do at = at + 1 end

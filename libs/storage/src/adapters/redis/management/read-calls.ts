@@ -75,8 +75,11 @@ export class ReadCalls {
     }
   }
 
-  async groups(queue: string, limit: number, onlyKey = ''): Promise<GroupList> {
-    const [found, isPartial] = (await this.runner.run(largestGroups, [queue, onlyKey, String(limit)])) as [GroupReply[], number];
+  async groups(queue: string, limit: number, onlyKey = '', pausedFirst = false): Promise<GroupList> {
+    const [found, isPartial] = (await this.runner.run(largestGroups, [queue, onlyKey, String(limit), pausedFirst ? '1' : ''])) as [
+      GroupReply[],
+      number,
+    ];
     const groups = found.map(([key, waiting, slots, oldestAt, until, reason]) => {
       return { key, waiting, slots, oldestAt, hold: until === null ? null : { reason, until } };
     });

@@ -1,0 +1,83 @@
+import { expect, it } from '@jest/globals';
+import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
+import { describeWith, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+
+const orchd = new ServiceFixture();
+const PAID_TWICE = 'order was paid twice and refund failed';
+const ERRORS = [
+  ...['Timed out', 'Timed out', 'Timed out', 'Timed out', 'Timed out after the card was charged'],
+  ...['order 1 failed', 'order 2 failed', 'order 3 failed', PAID_TWICE, PAID_TWICE],
+  '\nThe first line is empty',
+];
+
+async function startWithDeadJobs(): Promise<ServiceProcess> {
+  const service = await orchd.start({ storage: 'memory', flags: ['--role', 'api', '--remote-types', 'charge'] });
+  await service.post('/jobs/batch', { jobs: ERRORS.map(() => ({ type: 'charge' })) });
+  for (const message of ERRORS) {
+    const [{ id, epoch }] = (await service.post<{ jobs: [{ id: string; epoch: number }] }>('/work/claim', { queue: 'default' })).body.jobs;
+    await service.post('/work/nack', { id, epoch, message, dead: true });
+  }
+  return service;
+}
+
+it('selects the jobs of one error on the command line', async () => {
+  const service = await startWithDeadJobs();
+  const dryRun = async (...flags: string[]) => (await orchd.command(service, 'jobs', 'retry', '--all', '--dry-run', ...flags)).stdout;
+  expect(await dryRun('--error', 'Timed out')).toBe('Would retry 4 jobs.\n');
+  expect((await orchd.command(service, 'errors')).stderr).toContain(
+    `3 jobs: orchd jobs list --state dead --queue default --type charge --error 'order … failed' --except-error '${PAID_TWICE}'\n`,
+  );
+  expect(await dryRun('--error', 'order … failed', '--except-error', PAID_TWICE, '--except-error', 'order 1 failed')).toBe(
+    'Would retry 2 jobs.\n',
+  );
+});
+
+describeWith([CHROMIUM], 'filters on the dashboard', () => {
+  const { open } = new BrowserFixture();
+
+  it('lists exactly the jobs of an error group, and removes its exceptions with its chip', async () => {
+    const service = await startWithDeadJobs();
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?state=dead`);
+    for (const count of [4, 3]) {
+      await page.locator('.why a', { has: page.locator(`b >> text="${count}"`) }).click();
+      await page.getByText(`${count} jobs on this page`, { exact: true }).waitFor();
+      await page.locator('a.chip', { hasText: 'Error' }).click();
+      await page.getByText('11 jobs on this page').waitFor();
+      await page.goto(`${service.url}/dashboard#/jobs?state=dead`);
+    }
+    await page.locator('.why a[href$="error="]').click();
+    await page.getByText('1 job on this page').waitFor();
+    expect(complaints).toEqual([]);
+  });
+
+  it('replaces the last search, keeps other filters, and masks meta', async () => {
+    const service = await orchd.start({ storage: 'memory', flags: ['--role', 'api'] });
+    const jobs = ['10001', '10003'].map((order) => ({ id: order.slice(-1), type: 'mail', meta: { order, password: 'hunter2' } }));
+    await service.post('/jobs/batch', { jobs });
+    const { page } = await open(`${service.url}/dashboard#/jobs?meta=password:hunter2`);
+    for (const text of ['order:10001', '10003']) {
+      await page.fill('[name=text]', text);
+      await page.keyboard.press('Enter');
+      await page.locator('.list:has-text("1 job on this page") tbody', { hasText: text }).waitFor();
+    }
+    expect(await page.locator('a.chip bdi').allInnerTexts()).toEqual(['password:[secret]']);
+    await page.click('tbody .lead a');
+    await page.locator('article', { hasText: 'password' }).waitFor();
+    const printed = await Promise.all([orchd.command(service, 'jobs', 'list'), orchd.command(service, 'jobs', 'show', '3')]);
+    expect([await page.innerText('body'), ...printed.map(({ stdout }) => stdout)].join()).not.toContain('hunter2');
+    expect((await orchd.command(service, 'jobs', 'show', '3', '--json')).stdout).toContain('hunter2');
+  });
+
+  it('says that the audit trail is cut, and finds an older entry', async () => {
+    const service = await orchd.start({ storage: 'memory', flags: ['--role', 'api'] });
+    await service.post('/queues/oldest/pause');
+    for (let i = 0; i < 200; i++) await service.post('/queues/mail/resume');
+    const { page } = await open(`${service.url}/dashboard#/audit`);
+    await page.locator('text=Only the newest 200 entries are listed').waitFor();
+    await page.fill('[type=search]', 'oldest');
+    await page.keyboard.press('Enter');
+    await page.locator('text=Pause the queue oldest').waitFor();
+    expect(await page.locator('text=Partial list').count()).toBe(0);
+    expect((await orchd.command(service, 'audit')).stderr).toContain('the list is cut after the newest 100 changes');
+  });
+});
