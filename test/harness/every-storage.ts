@@ -8,7 +8,11 @@ import type { ServiceFixture, ServiceOptions } from './service-fixture.js';
 /** Defines the same tests for a service on each durable storage. `place` returns the options that select the storage. */
 export function describeServices(define: (place: () => Pick<ServiceOptions, 'storage' | 'flags'>) => void): void {
   describe('a service on the WAL', () => define(() => ({ storage: 'wal' })));
+  describeSharedServices(define);
+}
 
+/** Like `describeServices`, but only for the storages that several services can share. */
+export function describeSharedServices(define: Parameters<typeof describeServices>[0]): void {
   describeWith([REDIS], 'a service on Redis', () => {
     const redis = new RedisFixture();
     define(() => ({ storage: 'memory', flags: ['--storage', 'redis', ...redis.flagsFor('service')] }));
