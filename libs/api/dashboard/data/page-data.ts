@@ -138,7 +138,7 @@ async function loadSlowFacts(data: PageData, report: (part: Partial<PageData>) =
     update({ groups: await loadGroups(queues, query, refresh, data.groups) });
   const range = rangeOf(address);
   const lastHour = view === 'overview' || view === 'queues' || view === 'groups' ? call<ActivityDto>('GET', 'activity') : null;
-  const isSelected = view === 'overview' && (queue || type || range !== 'hour');
+  const isSelected = view === 'overview' && (Boolean(queue) || Boolean(type) || range !== 'hour');
   const selected = isSelected ? call<ActivityDto>('GET', 'activity', { queue, type, range }) : lastHour;
   await Promise.all([
     counted(refresh, getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
