@@ -87,7 +87,7 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     expect(await page.innerText('section:has(h2:text("Payload")) .tree')).toBe('{}');
     await page.click('text=Run again…');
     await page.fill('#f-payload', text);
-    const [response] = await Promise.all([page.waitForResponse('**/start-over'), page.click('dialog .main')]);
+    const [response] = await Promise.all([page.waitForResponse('**/start-over?*'), page.click('dialog .main')]);
     expect([response.status(), response.request().postDataJSON()]).toEqual([201, sent]);
   });
 
