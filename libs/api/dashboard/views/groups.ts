@@ -48,14 +48,14 @@ function content(queue: string, key: string, { groups: lists, now }: PageData, p
     return html`${list.groups.length === GROUPS.listed ? cut : nothing} ${groupTable(queue, list, now, perform)}`;
   if (key === '') return html`<p class="empty">No group has waiting jobs or is paused.</p>`;
   // A group that is keeping up is not listed, but an operator may still have to pause it.
-  return html`<div class="empty">
-    <h2>No jobs wait under this exact key</h2>
-    <p>Keys are case-sensitive. A pause holds back only the jobs that have exactly this key.</p>
-    <p class="row">
+  return html`<div>
+      <h2>No jobs wait under this exact key</h2>
+      <p>Keys are case-sensitive. A pause holds back only the jobs that have exactly this key.</p>
+    </div>
+    <div class="row">
       ${groupButton(queue, { key, paused: false }, false, perform)}
       <a class="b" href=${linkTo({ view: 'jobs', queue, group: key })}>Show jobs</a>
-    </p>
-  </div>`;
+    </div>`;
 }
 
 /** The overview's sections for the queues in which jobs wait for their group. */
