@@ -68,7 +68,7 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     await submit('', '{}', '#about-type >> text=Enter the type');
     await submit('<img>', '{}', '#about-type >> text=must');
     await submit('mail', '{', '#about-payload >> text=not valid JSON');
-    await submit('mail', '[12345678901234567890]', '#about-payload >> text=would be rounded');
+    await submit('mail', '[12345678901234567890]', '#about-payload >> text=does not fit in a double');
     await submit('mail', '"[redacted]"', '#about-payload >> text=hidden value');
     await page.route('**/jobs', (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await submit('mail', '"<img>"', 'dialog >> text=may or may not have been applied');
