@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { eventually, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { HostApplication } from '../http/host-application.js';
 
 // Each command starts a process, and some tests run many commands.
@@ -371,6 +371,29 @@ it('asks before --all on a terminal, unless --yes is given', async () => {
   expect(await onTerminal('y')).toMatchObject({ code: 0, stdout: expect.stringContaining('Cancelled 1 job.') });
   await addJob();
   expect(await onTerminal('n', '--yes')).toMatchObject({ code: 0, stdout: expect.stringContaining('Cancelled 1 job.') });
+});
+
+it.each([
+  ['dead,delayed', ['dead', 'later']],
+  ['dead,delayed,ready', ['dead', 'dies', 'later']],
+])('deletes exactly the counted jobs with --state %s, although one dies after the count', async (state, counted) => {
+  const service = await orchd.start();
+  const jobs = new JobClient(service);
+  const dying = { type: 'simulated', payload: { work_ms: 0, fail_prob: 1 }, max_attempts: 1 };
+  await jobs.reached(await jobs.accepted({ ...dying, id: 'dead' }), 'dead');
+  await service.post('/queues/default/pause');
+  await jobs.accepted({ ...dying, id: 'dies' });
+  await jobs.accepted({ ...dying, id: 'later', delay_ms: 3_600_000 });
+  const forward = async (method: string, path: string) => {
+    const { body } = await service.call(method, path);
+    if (method === 'GET') await service.post('/queues/default/resume').then(() => jobs.reached('dies', 'dead'));
+    return JSON.stringify(body);
+  };
+  const { stdout } = await withStub(
+    ({ method, url }, response) => void forward(method!, url!).then((body) => response.end(body)),
+    ['jobs', 'delete', '--all', '--state', state, '--json'],
+  );
+  expect((JSON.parse(stdout) as { changed: string[] }).changed.sort()).toEqual(counted);
 });
 
 it.each([

@@ -6,6 +6,7 @@ import {
   isCleaningUp,
   KEPT_TIME_NOTE,
   skippedJobsOf,
+  splitStates,
   warningTexts,
   type BulkWarnings,
   type SkippedJobs,
@@ -156,9 +157,13 @@ async function applyToAll(
     }
     if (flags.resume) await service.post(`${pathOf('queues', selection.queue!)}/resume`);
     if (plan.count === 0) return;
-    for await (const { ids = [] } of bulkSteps(service, 'POST', name, { ...asCounted(name, query.state, plan.as_of), ...query })) {
-      for (const id of ids) changed.push(id);
-      bar.update(changed.length / plan.count, `${action.pastTense} ${count(changed.length)} of ${counted(plan.count, 'job')}`);
+    // A limit takes the lowest IDs of all states, so it needs a single pass.
+    const passes = name === 'delete' && query.state && !query.limit ? splitStates(query.state) : [query.state];
+    for (const state of passes) {
+      for await (const { ids = [] } of bulkSteps(service, 'POST', name, { ...asCounted(name, state, plan.as_of), ...query, state })) {
+        for (const id of ids) changed.push(id);
+        bar.update(changed.length / plan.count, `${action.pastTense} ${count(changed.length)} of ${counted(plan.count, 'job')}`);
+      }
     }
   } finally {
     bar.clear();

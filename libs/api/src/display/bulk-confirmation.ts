@@ -48,3 +48,14 @@ export function asCounted(action: string, states: unknown, asOf: number): { as_o
   const areFinished = action === 'retry' || (typeof states === 'string' && states.split(',').every((state) => FINISHED.includes(state)));
   return { as_of: asOf, ...(areFinished && { older_than_ms: 0 }) };
 }
+
+/**
+ * Splits a list of states so that {@link asCounted} can limit the finished ones. A list with both waiting states stays whole, because a
+ * waiting job that finishes after the dry run was counted.
+ */
+export function splitStates(states: string): string[] {
+  const all = states.split(',');
+  if (all.includes('delayed') && all.includes('ready')) return [states];
+  const parts = [all.filter((state) => !FINISHED.includes(state)), all.filter((state) => FINISHED.includes(state))];
+  return parts.filter((part) => part.length > 0).map((part) => part.join());
+}

@@ -1,6 +1,14 @@
 // Prepares jobs for display. The dashboard and the CLI both use this directory, so it imports only types from the rest of the server.
 export { asSeen, type SeenJob } from './as-seen.js';
-export { addWarnings, asCounted, skippedJobsOf, warningTexts, type BulkWarnings, type SkippedJobs } from './bulk-confirmation.js';
+export {
+  addWarnings,
+  asCounted,
+  skippedJobsOf,
+  splitStates,
+  warningTexts,
+  type BulkWarnings,
+  type SkippedJobs,
+} from './bulk-confirmation.js';
 export { changedNothing, ERROR_STATUS, isOrchdError, unknownOutcomeText } from './error-codes.js';
 export { errorFilter } from './error-filter.js';
 export { STEP_FIELDS, TRACE_ENTRIES } from './hidden-fields.js';
