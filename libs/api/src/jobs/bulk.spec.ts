@@ -134,6 +134,9 @@ it('selects jobs by the whole first line of their error, with wildcards and exce
   expect(await retried('error=')).toEqual([]);
   expect(await retried('error=card … was …')).toEqual(['e4', 'e5']);
   expect(await retried('error=card … was …&except_error=card … was reported stolen')).toEqual(['e4']);
+  // An error group has one exception for each more specific group.
+  const others = Array.from({ length: 100 }, (_, i) => `&except_error=card ${i + 2} was reported stolen`);
+  expect(await retried(`error=card … was …${others.join('')}`)).toEqual(['e4']);
 });
 
 it('accepts the whole message of a Nest exception as a filter', async () => {

@@ -15,7 +15,8 @@ import { MAX_KEY_LENGTH, STATE_LIST } from './job-request.dto.js';
 
 const MAX_WAIT_MS = 60_000;
 const MAX_TEXT_LENGTH = 500;
-const MAX_EXCEPTIONS = 20;
+/** The filter of an error group has one exception for each more specific group. */
+const MAX_EXCEPTIONS = 500;
 const MAX_TIME_LENGTH = 40;
 
 /** Accepts a parameter that is given up to `maxItems` times. */
