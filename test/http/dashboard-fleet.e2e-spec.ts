@@ -105,7 +105,12 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.fill('[name=workers]', '4');
     await page.click('text=Save settings');
     await page.locator('dialog [role=alert]', { hasText: 'were changed since you read them' }).waitFor();
-    await page.click('dialog >> text=Close');
+    await page.click('dialog >> text=Load the current version');
+    await page.locator('dialog [role=alert]').waitFor({ state: 'detached' });
+    expect([await page.inputValue('[name=workers]'), await page.inputValue('[name=max_active]')]).toEqual(['', '7']);
+    await page.fill('[name=workers]', '4');
+    await page.click('text=Save settings');
+    await page.locator('td', { hasText: '4 override' }).waitFor();
     await page.getByRole('button', { name: 'Reset' }).click();
     await page.locator('text=Undo').waitFor();
     await put({ max_active: 8 });

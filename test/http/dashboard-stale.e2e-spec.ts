@@ -47,6 +47,39 @@ describeWith([CHROMIUM], 'a dashboard that shows an outdated job', () => {
     await page.locator('dialog[open]').waitFor({ state: 'detached' });
   });
 
+  it('closes a confirmation when the token is rejected, and does not reopen it after the next sign-in', async () => {
+    const { jobs, page } = await openWithDeadJob('jobs?job=a');
+    await page.click('article.job >> text=Delete…');
+    await page.locator('dialog[open]').waitFor();
+    await page.route('**/*', (route) => route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'The token is wrong.' } }));
+    await page.locator('[name=token]').waitFor();
+    expect(await page.locator('dialog[open]').count()).toBe(0);
+    await page.unroute('**/*');
+    await page.fill('[name=token]', 'another');
+    await page.keyboard.press('Enter');
+    await page.locator('article.job').waitFor();
+    expect(await page.locator('dialog[open]').count()).toBe(0);
+    expect(await jobs.get('a')).toMatchObject({ state: 'dead' });
+  });
+
+  it('reports the conflict of a schedule form that was closed while it was saving', async () => {
+    const service = await orchd.start();
+    const put = (cron: string) => service.call('PUT', '/schedules/report', { json: { type: 'simulated', payload: {}, cron } });
+    await put('@yearly');
+    const { page } = await open(`${service.url}/dashboard#/schedules`);
+    await page.click('text=Edit…');
+    await page.fill('[name=when]', '@weekly');
+    await put('@monthly');
+    await page.route('**/schedules/report', async (route) => {
+      await page.keyboard.press('Escape');
+      await page.locator('dialog form').waitFor({ state: 'detached' });
+      await route.continue();
+    });
+    await page.click('text=Save schedule');
+    await page.locator('#say', { hasText: 'report' }).waitFor();
+    expect(await page.innerText('#say')).not.toContain('Saved');
+  });
+
   it('links to the copy of a job that has already been run again with another payload', async () => {
     const service = await orchd.start();
     const jobs = new JobClient(service);

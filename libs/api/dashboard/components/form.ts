@@ -25,6 +25,8 @@ interface Form<Name extends string> {
   readonly submit: (values: Readonly<Record<Name, string>>) => Promise<void> | void;
   /** A second button, which submits the same fields in another way. */
   readonly alternative?: { readonly label: string; readonly submit: Form<Name>['submit'] };
+  /** Reads the fields again. The form offers this after a conflict. */
+  readonly reload?: () => Promise<readonly Field<Name>[]>;
 }
 
 /** A rejection that the form shows with a link. */
@@ -41,7 +43,8 @@ export function invalidField(name: string, problem: string): ApiError {
   return new ApiError(400, 'invalid_argument', problem, { [name]: problem });
 }
 
-export async function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
+export async function openForm<Name extends string>(form: Form<Name>): Promise<void> {
+  const { title, text, fields, submitLabel, submit, alternative, reload } = form;
   const dialog = dialogElement();
   const masked = new Set(fields.filter((field) => field.masked !== undefined));
   const control = (name: string) => dialog.querySelector<HTMLInputElement>(`[name=${name}]`)!;
@@ -60,14 +63,26 @@ export async function openForm<Name extends string>({ title, text, fields, submi
     control(field.name).value = field.value;
     control(field.name).focus();
   };
-  const onSubmit = async (event: Event, send = submit) => {
+  // Values bypass the template, which would replace invisible characters with escapes that are then saved.
+  const fill = (current: readonly Field<Name>[]) => {
+    if (isClosed) return;
+    failure = null;
+    draw();
+    for (const field of current) control(field.name).value = field.masked ?? field.value;
+  };
+  const onSubmit = (event: Event, send = submit) => {
     event.preventDefault();
-    if (isBusy) return;
-    isBusy = true;
     const values = fields.map((field) => [field.name, masked.has(field) ? field.value : control(field.name).value.trim()]);
-    try {
+    void attempt(async () => {
       await send(Object.fromEntries(values) as Record<Name, string>);
       if (!isClosed) dialog.close();
+    });
+  };
+  const attempt = async (work: () => Promise<void>) => {
+    if (isBusy) return;
+    isBusy = true;
+    try {
+      await work();
     } catch (error) {
       failure = error instanceof ApiError ? error : new ApiError(0, '', failureText(error));
       // A change of the address can close the form while its request is running.
@@ -86,12 +101,14 @@ export async function openForm<Name extends string>({ title, text, fields, submi
     if (isClosed) return;
     const isGeneral = failure !== null && !fields.some(({ name }) => problemOf(name));
     const link = failure instanceof LinkedError ? html` <a href=${failure.link.href}>${failure.link.label}</a>` : nothing;
+    const reloadButton =
+      reload && failure?.code === 'conflict' ? button('Load the current version', () => void attempt(() => reload().then(fill))) : nothing;
     render(
       html`<form class="fields" autocomplete="off" spellcheck="false" @submit=${onSubmit}>
         <h1 id="ask-h">${title}</h1>
         ${text ? html`<p>${text}</p>` : nothing} ${fields.map(drawField)}
         <div class="row">
-          ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}${link}</p>` : nothing}
+          ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}${link} ${reloadButton}</p>` : nothing}
           <button class="b main">${submitLabel}</button>
           ${alternative ? html`<button type="button" class="b" @click=${(event: Event) => onSubmit(event, alternative.submit)}>${alternative.label}</button>` : nothing}
           ${button('Close', () => dialog.close())}
@@ -100,9 +117,7 @@ export async function openForm<Name extends string>({ title, text, fields, submi
       dialog,
     );
   };
-  draw();
-  // Values bypass the template, which would replace invisible characters with escapes that are then saved.
-  for (const field of fields) control(field.name).value = field.masked ?? field.value;
+  fill(fields);
   await showDialog();
   isClosed = true;
 }

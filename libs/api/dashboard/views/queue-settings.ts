@@ -1,4 +1,4 @@
-import type { OwnSettingsDto, QueueDto, QueueOverrideDto, QueueSettingsDto, RateDto } from '@orchd/api';
+import type { OwnSettingsDto, QueueDto, QueueOverrideDto, QueueSettingsDto, QueueSettingsListDto, RateDto } from '@orchd/api';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo } from '../data/address.js';
 import { call, pathOf } from '../data/api.js';
@@ -56,7 +56,7 @@ export function queueSettings(data: PageData, perform: Perform): TemplateResult 
 function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
   const { queues, settings: all, now } = data;
   const counts = queues.find((one) => one.queue === queue);
-  const settings = all?.find((one) => one.queue === queue) ?? { queue, override: null, version: 0, from_code: [], disagreements: [] };
+  const settings = settingsOf(queue, all ?? []);
   const warning = disagreement(settings);
   const named = (label: string, work: () => Promise<void>) =>
     actionButton(html`${label}${screenReaderText(` ${queue}`)}`, () => perform(work), 'bare');
@@ -76,6 +76,10 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
     </tr>
     ${warning ? warningRow(5, `${warning.title}. ${warning.text}`) : nothing}
   </tbody>`;
+}
+
+function settingsOf(queue: string, all: readonly QueueSettingsDto[]): QueueSettingsDto {
+  return all.find((one) => one.queue === queue) ?? { queue, override: null, version: 0, from_code: [], disagreements: [] };
 }
 
 /** Lists the states in which a queue has jobs. `partial` is undefined until all states have been counted. */
@@ -110,25 +114,30 @@ export function settingText(value: number | RateDto | null): string {
 }
 
 function edit(settings: QueueSettingsDto): Promise<void> {
-  const { queue, override, version } = settings;
+  const { queue } = settings;
   const field = (name: Setting, hint: string) => {
-    const value = override?.[name];
+    const value = settings.override?.[name];
     const placeholder = `In code: ${fromCode(settings, name) ?? 'unknown'}`;
     return { name, label: LABELS[name], value: value === undefined ? '' : settingText(value), placeholder, hint };
   };
+  const fields = () => [
+    field('workers', 'With 0, no job starts.'),
+    field('rate', `For all processes together, such as 10/1s or 500/1h, or ${NO_LIMIT}.`),
+    field('max_active', `A number of jobs for all processes together, or ${NO_LIMIT}.`),
+  ];
   return openForm({
     title: `Settings of ${queue}`,
     text: 'Leave a field empty to use the value from code. Running jobs are not interrupted.',
-    fields: [
-      field('workers', 'With 0, no job starts.'),
-      field('rate', `For all processes together, such as 10/1s or 500/1h, or ${NO_LIMIT}.`),
-      field('max_active', `A number of jobs for all processes together, or ${NO_LIMIT}.`),
-    ],
+    fields: fields(),
     submitLabel: 'Save settings',
     async submit(values) {
       const isEmpty = Object.values(values).every((value) => value === '');
-      await store(queue, isEmpty ? null : parseOverride(values), version);
+      await store(queue, isEmpty ? null : parseOverride(values), settings.version);
       toast(`Saved the settings of ${queue}`);
+    },
+    async reload() {
+      settings = settingsOf(queue, (await call<QueueSettingsListDto>('GET', 'queue-settings')).queues);
+      return fields();
     },
   });
 }

@@ -44,6 +44,7 @@ class ScheduleForm {
 
   /** Only this method writes to the fields, so a late response cannot overwrite what the user is typing. */
   #fill(schedule: ScheduleDto | null): void {
+    if (this.#isClosed) return;
     this.schedule = schedule;
     this.#draft = draftOf(schedule);
     this.#runs = schedule?.next_runs ?? [];
@@ -117,6 +118,7 @@ class ScheduleForm {
     try {
       await holdButton(() => work(pathOf('schedules', this.#draft.name)));
     } catch (error) {
+      if (this.#isClosed) return toast(failureText(error));
       if (!(error instanceof ApiError)) this.#error = failureText(error);
       else if (Object.keys(problemsOf(error)).some((name) => name in this.#draft)) this.#problems = problemsOf(error);
       else this.#error = html`${error.message} ${error.code === 'conflict' ? button('Load the current version', this.#reload) : nothing}`;
