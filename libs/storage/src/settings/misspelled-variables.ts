@@ -1,9 +1,9 @@
-import leven from 'leven';
 import { bareName, environmentText } from './setting-text.js';
 
 /** Kubernetes sets these variables in every pod for Services with names such as `orchd` or `orchd-redis`. */
 const SERVICE_LINK = /^ORCHD_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/;
 const PREFIX = 'ORCHD_';
+const MAX_EDITS = 2;
 /** Two edits turn a name of this length into another word, such as `ORCHD_HOST` into `ORCHD_HOME`. */
 const SHORT_NAME = PREFIX.length + 5;
 
@@ -29,11 +29,11 @@ export function misspelledVariables(env: NodeJS.ProcessEnv, known: readonly Know
     const name = bareName(written);
     const normalized = name.toUpperCase().replaceAll('-', '_');
     // An environment can have thousands of variables, so most of them are ruled out by their first letters.
-    if (leven(normalized.slice(0, PREFIX.length), PREFIX) > 2) return [];
+    if (edits(normalized.slice(0, PREFIX.length), PREFIX) > MAX_EDITS) return [];
     if (known.some((setting) => namesOf(setting).includes(name)) || !env[written] || isServiceLink(name, env[written])) return [];
     const [meant] = known
       .filter((setting) => resembles(normalized, setting.name) && !isSet(setting, env))
-      .sort((a, b) => leven(normalized, a.name) - leven(normalized, b.name));
+      .sort((a, b) => edits(normalized, a.name) - edits(normalized, b.name));
     return meant === undefined ? [] : [{ name, problem: misspellingOf(meant.name) }];
   });
 }
@@ -53,12 +53,16 @@ export function isSet(setting: KnownVariable, env: NodeJS.ProcessEnv): boolean {
 /** A name without the prefix gets one edit less, because `TORCH_THREADS` and `ORCHID_HOST` belong to other programs. */
 function resembles(name: string, setting: string): boolean {
   const isShort = setting.length <= SHORT_NAME;
-  const maxEdits = (isShort ? 1 : 2) - (name.startsWith(PREFIX) ? 0 : 1);
+  const maxEdits = (isShort ? 1 : MAX_EDITS) - (name.startsWith(PREFIX) ? 0 : 1);
   return (isShort ? [setting] : [setting, `${setting}_FILE`]).some((candidate) => edits(name, candidate) <= maxEdits);
 }
 
-/** Two letters that are swapped count as one edit. */
-function edits(a: string, b: string): number {
-  const distance = leven(a, b);
-  return distance === 2 && [...a].sort().join('') === [...b].sort().join('') ? 1 : distance;
+/** Counts the edits between two names, and stops above `limit`. Unlike in the Levenshtein distance, a swap of two letters is one edit. */
+function edits(a: string, b: string, limit: number = MAX_EDITS): number {
+  if (a === b) return 0;
+  if (a[0] === b[0]) return edits(a.slice(1), b.slice(1), limit);
+  if (limit === 0) return 1;
+  const rest = (inA: number, inB: number): number => edits(a.slice(inA), b.slice(inB), limit - 1);
+  const isSwap = a[0] === b[1] && a[1] === b[0];
+  return 1 + Math.min(rest(1, 0), rest(0, 1), isSwap ? rest(2, 2) : rest(1, 1));
 }
