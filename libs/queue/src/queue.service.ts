@@ -147,15 +147,16 @@ export class QueueService {
     this.#bulk = {
       storage,
       cancel: (id, options) => this.cancel(id, options),
+      hasCancelledListener: () => this.#events.hasListeners(['cancelled']),
       delete: async (job, states) => {
         const isDeleted = await storage.deleteJob(job.id, { states });
         if (isDeleted) await this.#cancelledRuns.removeUnlessStarted(job);
         return isDeleted;
       },
-      runNow: (job) => this.#edits.runNow(job.id, job),
+      runNow: (job) => this.#edits.runListed(job),
       retry: async (job, states) => {
         this.#assertAccepting();
-        await storage.redrive(job.id, { states });
+        await storage.redrive(job.id, { states, quiet: true });
         await this.#cancelledRuns.afterRetry(job);
       },
     };

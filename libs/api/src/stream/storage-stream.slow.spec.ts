@@ -297,3 +297,15 @@ describe('the audit trail', () => {
     expect(await trail()).toMatchObject([{ who: 'ada', via: 'operate', count: 300 }]);
   });
 });
+
+it('sends no job for a quiet call, and records it like any other', async () => {
+  const operator = await connectAs('admin');
+  await storage.enqueue([{ ...JOB, id: 'a', delayMs: HOUR_MS }]);
+  const quiet = { quiet: true };
+  expect(await operator.promote('a', quiet)).toBeUndefined();
+  expect(await operator.cancel('a', quiet)).toBeUndefined();
+  expect(await operator.redrive('a', quiet)).toBeUndefined();
+  const entries = await trail();
+  expect(entries).toMatchObject(new Array(3).fill({ job: { type: 't' } }));
+  expect(JSON.stringify(entries)).not.toContain('quiet');
+});

@@ -109,7 +109,7 @@ export class StorageStream {
 
   async #cancelAsWorker(held: HeldJobs, [id, options]: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
     // The option `cancelOnFailure` stops descendants, but it never skips their clean-ups or revives them.
-    const isPlain = !Object.values(options ?? {}).some(Boolean);
+    const isPlain = !Object.entries(options ?? {}).some(([name, value]) => value && name !== 'quiet');
     if ((await held.holds(id as string)) || (isPlain && (await this.#holdsAncestor(held, id as string)))) return run();
     throw new OrchdError(
       'forbidden',

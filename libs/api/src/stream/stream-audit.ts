@@ -1,4 +1,4 @@
-import { hasCode, type ScheduleChange, type StorageAdapter } from '@orchd/storage/core';
+import { hasCode, type QuietOption, type ScheduleChange, type StorageAdapter } from '@orchd/storage/core';
 import type { CallName } from '@orchd/storage/internal';
 import { setImmediate } from 'node:timers/promises';
 import { isJob, type AuditTrail } from '../access/audit-trail.js';
@@ -23,13 +23,13 @@ export class StreamAudit {
 
   /** Runs a call, and records it before it returns if it may have changed something. */
   async run(name: CallName, args: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
-    // A deletion does not return its job. The concurrent calls of a bulk action share an entry without a job, so they need no lookup.
-    const needsLookup = name === 'deleteJob' && this.#running === 0;
+    // These calls do not return their job. The concurrent calls of a bulk action share an entry without a job, so they need no lookup.
+    const needsLookup = (name === 'deleteJob' || (args[1] as Partial<QuietOption> | undefined)?.quiet === true) && this.#running === 0;
     this.#running++;
     try {
       // The call must not wait for the lookup, or the client's later calls would overtake it.
-      const [deleted, result] = await Promise.all([needsLookup ? this.storage.get(args[0] as string).catch(() => null) : null, run()]);
-      if (result !== false && result !== 0) await this.#record(name, args, deleted ?? result);
+      const [found, result] = await Promise.all([needsLookup ? this.storage.get(args[0] as string).catch(() => null) : null, run()]);
+      if (result !== false && result !== 0) await this.#record(name, args, found ?? result);
       return result;
     } catch (error) {
       if (hasCode(error, 'outcome_unknown')) await this.#record(name, args, null, error.code);
@@ -67,7 +67,8 @@ export class StreamAudit {
 
 /** The text of a schedule contains a payload, so it is left out. */
 function describe(name: CallName, args: readonly unknown[]): unknown {
-  if (name !== 'changeSchedule') return args.length === 1 || name === 'redrive' ? args[0] : args;
+  if (args.length === 2 && name === 'cancel') return [args[0], { ...(args[1] as object), quiet: undefined }];
+  if (name !== 'changeSchedule') return args.length === 1 || name === 'redrive' || name === 'promote' ? args[0] : args;
   const change = args[0] as ScheduleChange;
   return { name: change.name, deleted: change.next === null };
 }

@@ -1,6 +1,6 @@
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { setImmediate } from 'node:timers/promises';
-import { getPaced, getRelative, getTogether } from './paced-reads.js';
+import { getPaced, getRelative } from './paced-reads.js';
 
 const SMALL = { payload: '1', result: null } as JobRecord;
 const LARGE = { payload: '1', result: 'x'.repeat(65_536) } as JobRecord;
@@ -14,7 +14,7 @@ beforeEach(() => {
   storage = { get } as unknown as StorageAdapter;
 });
 
-const readMany = (get = getPaced) => Array.from({ length: 100 }, (_, i) => get(storage, String(i)).catch(() => 'failed'));
+const readMany = () => Array.from({ length: 100 }, (_, i) => getPaced(storage, String(i)).catch(() => 'failed'));
 
 async function answer(...replies: (JobRecord | Error)[]): Promise<void> {
   for (const reply of replies) {
@@ -51,13 +51,4 @@ it('keeps the values of a large job, except in a relative', async () => {
   const jobs = Promise.all([getPaced(storage, 'a'), getRelative(storage, 'b'), getRelative(storage, 'c')]);
   await answer(LARGE, LARGE, SMALL);
   expect(await jobs).toEqual([LARGE, { payload: 'null', result: null }, SMALL]);
-});
-
-it('ends reads together that have started together, and fails only the read that has failed', async () => {
-  const ended: unknown[] = [];
-  for (const read of readMany(getTogether)) void read.then((job) => ended.push(job));
-  await answer(LARGE, new Error('timeout'), ...new Array<JobRecord>(97).fill(LARGE));
-  expect(ended).toEqual([]);
-  await answer(LARGE);
-  expect([ended.length, ended.filter((job) => job === 'failed').length]).toEqual([100, 1]);
 });

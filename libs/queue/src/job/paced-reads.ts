@@ -13,8 +13,6 @@ interface Burst {
 }
 
 const bursts = new WeakMap<StorageAdapter, Burst>();
-/** The reads of `getTogether` that have started since the last reply. */
-const rounds = new WeakMap<StorageAdapter, { readonly reads: Promise<unknown>[]; readonly ended: Promise<unknown> }>();
 
 /** Like `storage.get`, but only a few reads run at a time until a reply shows that the jobs are small. */
 export async function getPaced(storage: StorageAdapter, id: string): Promise<JobRecord | null> {
@@ -42,24 +40,6 @@ export async function getPaced(storage: StorageAdapter, id: string): Promise<Job
 export async function getRelative(storage: StorageAdapter, id: string): Promise<JobRecord | null> {
   const job = await getPaced(storage, id);
   return isLarge(job) ? { ...job!, payload: 'null', result: null } : job;
-}
-
-/**
- * Like {@link getRelative}, but reads that start together also end together. If the changes that follow them took turns, the first ones
- * could free a group's slot for a job that is about to be changed too.
- */
-export async function getTogether(storage: StorageAdapter, id: string): Promise<JobRecord | null> {
-  const read = getRelative(storage, id);
-  const reads: Promise<unknown>[] = [];
-  const close = (): Promise<unknown> => {
-    rounds.delete(storage);
-    return Promise.allSettled(reads);
-  };
-  const round = rounds.get(storage) ?? { reads, ended: read.then(close, close) };
-  rounds.set(storage, round);
-  round.reads.push(read.catch(() => null));
-  await round.ended;
-  return read;
 }
 
 function isLarge(job: JobRecord | null): boolean {

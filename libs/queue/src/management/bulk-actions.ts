@@ -1,5 +1,5 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StatesOption, type StorageAdapter } from '@orchd/storage/core';
-import { isUndecryptable } from '@orchd/storage/internal';
+import { declaredRunOf, isUndecryptable } from '@orchd/storage/internal';
 import { getRelative } from '../job/paced-reads.js';
 import { firstSaved, savedValues } from '../saved/saved-values.js';
 import { currentWaits } from '../saved/wait-changes.js';
@@ -11,6 +11,8 @@ import type { BulkWarning } from './bulk-warnings.js';
 export interface BulkHost {
   readonly storage: StorageAdapter;
   cancel(id: string, options: Pick<BulkOptions, 'children' | 'force'> & StatesOption): Promise<unknown>;
+  /** Whether there is any `cancelled` listener, whichever jobs it selects. */
+  hasCancelledListener(): boolean;
   delete(job: JobRecord, states: readonly JobState[]): Promise<boolean>;
   runNow(job: JobRecord): Promise<unknown>;
   /** Rejects with `draining` if this process accepts no more jobs. */
@@ -54,10 +56,10 @@ export interface ActionRules {
   readonly goesLast?: (job: JobRecord, isRelative: boolean, context: ActionContext) => boolean;
   /** Whether the change frees a job's slot. A holder that blocks jobs of later pages then waits for the last page. */
   readonly freesSlots?: true;
-  /** Whether a job can leave the chosen states between the check in `apply` and its change. */
+  /** Whether a job can leave the chosen states between the last check and its change. */
   readonly isRacy?: (context: ActionContext) => boolean;
-  /** Resolves with false if the job was not changed. */
-  readonly apply: (job: JobRecord, context: ActionContext) => Promise<unknown>;
+  /** Returns the function that changes each of these jobs. That function resolves with false if the job was not changed. */
+  readonly changer: (context: ActionContext, jobs: readonly JobRecord[]) => (job: JobRecord) => Promise<unknown>;
 }
 
 const UNFINISHED: readonly JobState[] = ['delayed', 'ready', 'active'];
@@ -78,7 +80,10 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     // The retry of a job that died in its clean-up only continues the clean-up, which is needed whatever the parent has done.
     warning: async (job, { ancestry }) => (!job.cleanUp && (await ancestry.hasParentMovedOn(job)) ? 'parentMovedOn' : null),
     first: failedChildren,
-    apply: (job, { host, states }) => host.retry(job, states),
+    changer:
+      ({ host, states }) =>
+      (job) =>
+        host.retry(job, states),
   },
   run: {
     states: ['delayed'],
@@ -89,7 +94,10 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
       // To the storage, a job in `ctx.sleep` is like any delayed job.
       return (await currentWaits(context.host.storage, job)).length > 0 ? 'sleeping' : null;
     },
-    apply: (job, { host }) => host.runNow(job),
+    changer:
+      ({ host }) =>
+      (job) =>
+        host.runNow(job),
   },
   cancel: {
     states: UNFINISHED,
@@ -102,9 +110,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     goesLast: blocksGroup,
     freesSlots: true,
     isRacy: ({ host, states }) => states.length < UNFINISHED.length && !host.storage.capabilities.checksStates,
-    apply: ({ id }, { host, states, children = false, force }) =>
-      // If every unfinished state is chosen, the check would only cost a read.
-      host.cancel(id, { children, force, ...(states.length < UNFINISHED.length && { states }) }),
+    changer: canceller,
   },
   delete: {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
@@ -112,9 +118,32 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     first: parents,
     goesLast: blocksGroup,
     freesSlots: true,
-    apply: (job, { host, states }) => host.delete(job, states),
+    changer:
+      ({ host, states }) =>
+      (job) =>
+        host.delete(job, states),
   },
 };
+
+/**
+ * A cancellation is quiet unless something needs the cancelled job. PostgreSQL sends quiet and other calls in separate statements, and the
+ * first could free a slot for a job of the second. The jobs of a group are therefore all cancelled in the same way.
+ */
+function canceller(
+  { host, states, children = false, force }: ActionContext,
+  jobs: readonly JobRecord[],
+): (job: JobRecord) => Promise<unknown> {
+  // If every unfinished state is chosen, the check would only cost a read.
+  const options = { force, ...(states.length < UNFINISHED.length && { states }) };
+  const needsAll = children || host.hasCancelledListener() || !host.storage.capabilities.checksStates;
+  // The record of a cancelled run needs the job's new `finishedAt`.
+  const runs = new Set(jobs.filter((job) => declaredRunOf(job) !== null));
+  const groupsOfRuns = new Set([...runs].flatMap(({ group }) => group?.key ?? []));
+  return (job) =>
+    needsAll || runs.has(job) || (job.group && groupsOfRuns.has(job.group.key))
+      ? host.cancel(job.id, { ...options, children })
+      : host.storage.cancel(job.id, { ...options, quiet: true });
+}
 
 function isOpen({ state }: JobRecord): boolean {
   return UNFINISHED.includes(state);
@@ -184,8 +213,9 @@ export interface PageOutcome {
 export async function applyToPage(rules: ActionRules, jobs: readonly JobRecord[], context: ActionContext): Promise<PageOutcome> {
   const atATime = rules.isRacy?.(context) ? RACY_CALLS_AT_A_TIME : jobs.length;
   const outcomes: PromiseSettledResult<boolean>[] = [];
-  // A call resolves with the whole job, and the payloads of a page may not fit into the heap together.
-  const apply = async (job: JobRecord): Promise<boolean> => (await rules.apply(job, context)) !== false;
+  const change = rules.changer(context, jobs);
+  // A call can resolve with the whole job, and the payloads of a page may not fit into the heap together.
+  const apply = async (job: JobRecord): Promise<boolean> => (await change(job)) !== false;
   // Workers take the oldest jobs first. By starting with the newest, an action meets the workers only once in each page.
   for (const rest = [...jobs]; rest.length > 0;) {
     outcomes.unshift(...(await Promise.allSettled(rest.splice(-atATime).map(apply))));

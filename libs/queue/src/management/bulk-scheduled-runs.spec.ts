@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
@@ -38,6 +38,15 @@ describe.each(['run', 'cancel', 'delete'] as const)('a bulk %s', (action) => {
     expect([report.count, report.skippedBy, report.scheduledRuns, warnings]).toEqual([2, { scheduled_run: 1 }, undefined, []]);
     expect(await queue.get(RUN)).toMatchObject({ state: 'delayed' });
   });
+});
+
+it('cancels a run and the other jobs of its group as whole jobs, and all others quietly', async () => {
+  const [grouped, group] = [`pay:weekly:${TIME}`, { key: 'acme', limit: 1 }];
+  await queue.enqueueMany(['holder', grouped].map((id) => ({ id, type: 'pay', group })));
+  const cancel = jest.spyOn(storage, 'cancel');
+  expect(await queue.bulk('cancel', FILTER)).toMatchObject({ count: 5 });
+  expect(cancel.mock.calls.flatMap(([id, options]) => ('quiet' in options! ? [] : id))).toEqual(['holder', RUN, grouped]);
+  expect(await cancelledRunIds(storage, 'pay:monthly')).toEqual([RUN]);
 });
 
 it('keeps a due run until it has started', async () => {

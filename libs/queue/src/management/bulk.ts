@@ -116,7 +116,14 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
       selectsByParent: filter.parent !== undefined,
       listsDelayed: filter.states?.includes('delayed') ?? false,
     },
-    query: { ...query, createdBefore: Math.min(query.createdBefore ?? Infinity, asOf + 1), brief: true, patienceMs: PAGE_PATIENCE_MS },
+    query: {
+      ...query,
+      createdBefore: Math.min(query.createdBefore ?? Infinity, asOf + 1),
+      brief: true,
+      // The tests of a filter find the error of a step in the log. No rule of an action reads the log.
+      logs: tests.length > 0,
+      patienceMs: PAGE_PATIENCE_MS,
+    },
     tests: [...tests, isOldEnough],
   };
 }

@@ -1,6 +1,6 @@
 import { hasCode, OrchdError, type CancelOptions, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { assertInStates, isUndecryptable, requireCapability } from '@orchd/storage/internal';
-import { getRelative, getTogether } from '../job/paced-reads.js';
+import { getRelative } from '../job/paced-reads.js';
 import type { JobEvents } from '../handler/job-events.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { savedNames } from '../saved/saved-values.js';
@@ -13,8 +13,7 @@ const STOP_TIMEOUT_MS = 3000;
 /** Cancels one job. If the job is running, its worker emits the event once the handler has stopped. */
 export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: CancelOptions): Promise<JobRecord> {
   if (options?.dead) await assertNotSuperseded(storage, id);
-  // An adapter may ignore `states`, and no capability reveals a subclass that drops the option.
-  if (options?.states) assertInStates(await getTogether(storage, id), options.states);
+  if (options?.states && !storage.capabilities.checksStates) assertInStates(await getRelative(storage, id), options.states);
   const job = await storage.cancel(id, options);
   if (job.state === 'cancelled') events.emitCancelled(storage, job);
   return job;

@@ -63,13 +63,23 @@ export class JobEdits {
   }
 
   async runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
-    const promoted = await changeWait(this.storage, job, 0, async () => {
-      const reportedMs = job ? await this.fleetDefaults.expireAfterMsOf(job) : undefined;
-      const mayExpire = reportedMs !== undefined || this.jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
-      if (mayExpire) await renewIfOverdue(this.storage, id, (type) => reportedMs ?? this.jobs.optionsOf({ type }).expireAfterMs);
-      return this.storage.promote(id);
-    });
+    const promoted = await this.#endWait(id, job, () => this.storage.promote(id));
     await this.cancelledRuns.add(promoted);
     return promoted;
+  }
+
+  /** Like {@link runNow}, but does not read the job. A promotion changes nothing that the record of a run needs. */
+  async runListed(job: JobRecord): Promise<void> {
+    await this.#endWait(job.id, job, () => this.storage.promote(job.id, { quiet: true }));
+    await this.cancelledRuns.add(job);
+  }
+
+  #endWait<T>(id: string, job: JobRecord | null, promote: () => Promise<T>): Promise<T> {
+    return changeWait(this.storage, job, 0, async () => {
+      const reportedMs = job ? await this.fleetDefaults.expireAfterMsOf(job) : undefined;
+      const mayExpire = reportedMs !== undefined || this.jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
+      if (mayExpire) await renewIfOverdue(this.storage, id, (type) => reportedMs ?? this.jobs.optionsOf({ type }).expireAfterMs, job);
+      return promote();
+    });
   }
 }

@@ -119,6 +119,30 @@ describe('a bulk action', () => {
     expect(await queue.bulk('run', {}, { all: true, stopWaiting: true })).toMatchObject({ count: 1, skipped: 0 });
   });
 
+  it.each([
+    ['run', 'promote', 'delayed'],
+    ['cancel', 'cancel', 'delayed'],
+    ['retry', 'redrive', 'dead'],
+  ] as const)('reads neither a whole job nor a log to %s it', async (action, method, state) => {
+    await add(2, (i) => ({ delayMs: i * 5000 }));
+    await kill(1);
+    const [get, list, change] = [jest.spyOn(storage, 'get'), jest.spyOn(storage, 'list'), jest.spyOn(storage, method)];
+    expect(await queue.bulk(action, { states: [state] })).toMatchObject({ count: 1 });
+    expect(get).not.toHaveBeenCalled();
+    expect(list.mock.calls).toMatchObject([[{ brief: true, logs: false }]]);
+    expect(change.mock.calls).toMatchObject([[expect.any(String), { quiet: true }]]);
+  });
+
+  it('cancels no job quietly if there is a listener, even one that selects only some of the jobs', async () => {
+    await add(2, (i) => ({ type: i === 0 ? 'mail' : 'sms', payload: { i } }));
+    const cancel = jest.spyOn(storage, 'cancel');
+    const registry = new HandlerRegistry();
+    const heard = new Promise((resolve) => registry.events.on('cancelled', resolve, { type: 'sms' }));
+    await new QueueService(storage, registry).bulk('cancel', { states: ['ready'] });
+    expect(await heard).toMatchObject({ state: 'cancelled', payload: { i: 1 } });
+    expect(cancel.mock.calls.map(([, options]) => 'quiet' in options!)).toEqual([false, false]);
+  });
+
   describe('a cancellation of waiting jobs', () => {
     /** Runs `change` after the action has listed its first page. */
     function afterListing(change: () => Promise<unknown>): void {
@@ -134,6 +158,7 @@ describe('a bulk action', () => {
 
     it.each([false, true])('spares a started job on a storage that ignores the states (children: %s)', async (children) => {
       const [started] = await add(3);
+      Object.assign(storage, { capabilities: { ...storage.capabilities, checksStates: false } });
       const cancel = storage.cancel.bind(storage);
       jest.spyOn(storage, 'cancel').mockImplementation((id) => cancel(id));
       afterListing(() => claim(1));
@@ -162,13 +187,6 @@ describe('a bulk action', () => {
     it('counts a matching child that was cancelled together with its parent, as the dry run does', async () => {
       await add(1, () => ({ children: [{ type: 'part' }] }));
       expect(await queue.bulk('cancel', { states: ['delayed', 'ready'] }, { children: true })).toMatchObject({ count: 2, skipped: 0 });
-    });
-
-    it('goes through QueueService.cancel, which a subclass may override', async () => {
-      const [id] = await add(1);
-      const cancel = jest.spyOn(queue, 'cancel');
-      await queue.bulk('cancel', { states: ['ready'] });
-      expect(cancel.mock.calls).toEqual([[id, { children: false, states: ['ready'] }]]);
     });
   });
 

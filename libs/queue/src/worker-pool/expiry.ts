@@ -85,9 +85,15 @@ export async function expireJob(
   deliveryEvents.emit({ kind: 'warning', job, topic: 'expiry', message: `${jobLabel(job)} ${error.message}` });
 }
 
-/** Gives a job that would expire at its claim a new due time. Call this before `promote`, which keeps the old one. */
-export async function renewIfOverdue(storage: StorageAdapter, id: string, limitOf: LimitOf): Promise<void> {
-  const [job, now] = await Promise.all([storage.get(id), storage.wallTime()]);
+/**
+ * Gives a job that would expire at its claim a new due time. Call this before `promote`, which keeps the old one.
+ *
+ * @param seen saves the read of a job that is not overdue
+ */
+export async function renewIfOverdue(storage: StorageAdapter, id: string, limitOf: LimitOf, seen: JobRecord | null): Promise<void> {
+  const now = await storage.wallTime();
+  if (seen && !isOverdue(seen, now, limitOf)) return;
+  const job = await storage.get(id);
   if ((job?.state !== 'delayed' && job?.state !== 'ready') || job.waitsFor === 'children') return;
   if (!isOverdue(job, now, limitOf) || (await hasStarted(storage, job))) return;
   await storage.updateJob(id, { runAt: Math.ceil(now) + RENEWAL_MS }).catch((error: unknown) => {

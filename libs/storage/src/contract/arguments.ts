@@ -140,6 +140,7 @@ export function checkList({ lastEndedFirst }: StorageCapabilities, query: ListQu
     checkPattern('beforeId', query.beforeId, /^[!-~]{1,256}$/);
     if ((query.order ?? 'oldest') !== 'oldest') throw new InvalidArgumentError('beforeId', 'requires the order oldest');
   }
+  checkFlag('logs', query.logs);
   if (query.patienceMs !== undefined) checkDuration('patienceMs', query.patienceMs);
   if (query.maxBytes !== undefined) checkInteger('maxBytes', query.maxBytes, 1);
   checkFilters(query);

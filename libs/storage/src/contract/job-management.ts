@@ -26,6 +26,11 @@ export interface StatesOption {
   readonly states?: readonly JobState[];
 }
 
+export interface QuietOption {
+  /** Set this if the changed job is not needed. The storage then does not have to read or send it, and the call's value is unspecified. */
+  readonly quiet: boolean;
+}
+
 export interface CancelOptions extends StatesOption {
   /** Cancels the job without its clean-up, or stops a clean-up that has started (R41). It has no effect on other jobs. */
   readonly force?: boolean;

@@ -14,6 +14,7 @@ import {
   type DeleteOptions,
   type JobUpdate,
   type RemoveOption,
+  type QuietOption,
   type StatesOption,
 } from './job-management.js';
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
@@ -205,6 +206,8 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => this.doPause(checkQueue(queue), false));
   }
 
+  /** Cancels a job without returning it. */
+  cancel(id: string, options: CancelOptions & QuietOption): Promise<unknown>;
   /**
    * Cancels a job, and resolves with it when the change is durable. An active job stays active with `cancelRequested` until its delivery is
    * settled, and can be cancelled again in the meantime. Rejects with `not_found` or `already_finished`.
@@ -212,14 +215,18 @@ export abstract class StorageAdapter extends StorageCoordination {
    * A job that has asked to clean up stays unfinished until it has done so, unless `force` is set (R41). With the `edits` capability, a
    * job that was promoted loses its future `runAt` (R28).
    */
-  cancel(id: string, options?: CancelOptions): Promise<JobRecord> {
+  cancel(id: string, options?: CancelOptions): Promise<JobRecord>;
+  cancel(id: string, options?: CancelOptions & Partial<QuietOption>): Promise<unknown> {
     return this.call(() => {
       const dead = checkFlag('dead', options?.dead);
       if (dead) requireCapability(this.capabilities, 'cancelsDead', 'dead');
-      return this.doCancel(checkId('id', id), checkFlag('force', options?.force), dead, checkStates(options?.states));
+      const force = checkFlag('force', options?.force);
+      return unlessQuiet(options, (quiet) => this.doCancel(checkId('id', id), force, dead, checkStates(options?.states), quiet));
     });
   }
 
+  /** Retries a job without returning it. */
+  redrive(id: string, options: StatesOption & QuietOption): Promise<unknown>;
   /**
    * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. One that has never
    * started goes back to waiting for its run time or its open children (R28). Resolves with the job when that is durable. Rejects with
@@ -228,8 +235,8 @@ export abstract class StorageAdapter extends StorageCoordination {
   redrive(id: string, options?: StatesOption): Promise<JobRecord>;
   /** Retries a job in any state that allows it. This form can be passed to `map`. */
   redrive(id: string): Promise<JobRecord>;
-  redrive(id: string, options?: StatesOption): Promise<JobRecord> {
-    return this.call(() => this.doRedrive(checkId('id', id), checkStates(options?.states)));
+  redrive(id: string, options?: StatesOption & Partial<QuietOption>): Promise<unknown> {
+    return this.call(() => unlessQuiet(options, (quiet) => this.doRedrive(checkId('id', id), checkStates(options?.states), quiet)));
   }
 
   /**
@@ -316,13 +323,16 @@ export abstract class StorageAdapter extends StorageCoordination {
     return scanPending((query) => this.doList(query), await this.doWallTime(), withinMs);
   }
 
+  /** Promotes a job without returning it. */
+  promote(id: string, options: QuietOption): Promise<unknown>;
   /**
    * Moves a delayed job to the end of the ready queue, and leaves its `runAt` unchanged. A job in a group must still wait for a slot. Resolves
    * with the job when the change is durable, even if the job was already ready or active. Rejects with `not_found` or `already_finished`, and
    * with `invalid_argument` if the adapter lacks the `promotes` capability.
    */
-  promote(id: string): Promise<JobRecord> {
-    return this.call(() => this.doPromote(checkId('id', id)));
+  promote(id: string): Promise<JobRecord>;
+  promote(id: string, options?: QuietOption): Promise<unknown> {
+    return this.call(() => unlessQuiet(options, (quiet) => this.doPromote(checkId('id', id), quiet)));
   }
 
   /**
@@ -471,4 +481,9 @@ export function isJobExporter(adapter: StorageAdapter): adapter is StorageAdapte
 
 export function isJobImporter(adapter: StorageAdapter): adapter is StorageAdapter & JobImporter {
   return 'importJobs' in adapter;
+}
+
+/** An adapter may ignore `quiet`. Its job is then dropped here, so that it is neither decrypted nor sent to a remote client. */
+function unlessQuiet(options: Partial<QuietOption> | undefined, change: (quiet: boolean) => Promise<JobRecord | null>): Promise<unknown> {
+  return checkFlag('quiet', options?.quiet) ? change(true).then(() => null) : change(false);
 }

@@ -130,12 +130,18 @@ export abstract class StorageBackend {
   /** Implements both `pause` and `resume`. */
   protected abstract doPause(queue: string, paused: boolean): Promise<void>;
   /**
-   * An adapter without the `cleanUps` capability can ignore `force`. `dead` is true only with the `cancelsDead` capability. If an adapter
-   * ignores `states`, a bulk action can cancel a job that a worker has just claimed (R43).
+   * An adapter without the `cleanUps` capability can ignore `force`. `dead` is true only with the `cancelsDead` capability. An adapter
+   * with the `checksStates` capability must apply `states` (R43). With `quiet`, the result is not used, and can be null.
    */
-  protected abstract doCancel(id: string, force?: boolean, dead?: boolean, states?: readonly JobState[]): Promise<JobRecord>;
-  /** An adapter can ignore `states`. */
-  protected abstract doRedrive(id: string, states?: readonly JobState[]): Promise<JobRecord>;
+  protected abstract doCancel(
+    id: string,
+    force?: boolean,
+    dead?: boolean,
+    states?: readonly JobState[],
+    quiet?: boolean,
+  ): Promise<JobRecord | null>;
+  /** `states` and `quiet` have the same meaning as in `doCancel`. */
+  protected abstract doRedrive(id: string, states?: readonly JobState[], quiet?: boolean): Promise<JobRecord | null>;
   protected abstract doForget(id: string): Promise<JobRecord>;
   protected abstract doPrune(policy: PrunePolicy): Promise<number>;
 
@@ -180,8 +186,8 @@ export abstract class StorageBackend {
     return this.doBacklog();
   }
 
-  /** Override this for the `promotes` capability. */
-  protected doPromote(_id: string): Promise<JobRecord> {
+  /** Override this for the `promotes` capability. With `quiet`, the result is not used, and can be null. */
+  protected doPromote(_id: string, _quiet?: boolean): Promise<JobRecord | null> {
     return Promise.reject(unsupported(this.capabilities, 'promotes', 'id'));
   }
 

@@ -64,7 +64,7 @@ export interface StorageCapabilities {
   readonly cleanUps?: boolean;
   /** `cancel` accepts the option `dead` (R42). */
   readonly cancelsDead?: boolean;
-  /** `cancel` and `redrive` apply their option `states` (R43). Without this, a bulk action cancels only a few waiting jobs at a time. */
+  /** `cancel` and `redrive` apply their option `states` (R43). Without this, orchd reads each job before it cancels it. */
   readonly checksStates?: boolean;
   /** A group can have a rate, and can be held, paused and listed (R36). */
   readonly groupHolds?: boolean;

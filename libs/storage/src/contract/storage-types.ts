@@ -216,6 +216,8 @@ export interface ListQuery extends JobFilters {
   readonly order?: 'oldest' | 'newest' | 'ended';
   /** Set this if payloads and results are not needed. The adapter may then return `''` and `null` for them. */
   readonly brief?: boolean;
+  /** Set this to false if the logs of the jobs are not needed. The adapter may then return empty ones. The default is true. */
+  readonly logs?: boolean;
   /**
    * Allows the adapter to stop scanning for matches after this long. The page can then be short or empty, and its cursor continues the scan.
    * By default there is no time limit.

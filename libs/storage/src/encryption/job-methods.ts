@@ -2,7 +2,7 @@
 import { checkAckBroadcast } from '../contract/ack-options.js';
 import { checkError, checkExtend, checkSave, checkSavedQuery, checkUpdate, fitsSavedValue, keptLogLines } from '../contract/arguments.js';
 import { LIMITS, type JobRecord, type Lease, type SavedValue, type StorageAdapter } from '../contract/index.js';
-import type { StatesOption } from '../contract/job-management.js';
+import type { CancelOptions, QuietOption, StatesOption } from '../contract/job-management.js';
 import { SAVED_PAGE_BYTES, startOfStep } from '../contract/saved-values.js';
 import { checkSignal } from '../contract/signals.js';
 import { checkText } from '../contract/value-checks.js';
@@ -28,6 +28,8 @@ export function decryptJob(cipher: Cipher, record: JobRecord, isBrief = false): 
 
 export function jobMethods(adapter: StorageAdapter, cipher: Cipher, onPlainClaim: (job: JobRecord) => void): JobMethods {
   const decrypt = (record: JobRecord): JobRecord => decryptJob(cipher, record);
+  // A quiet call has no job to decrypt.
+  const decryptChanged = (record: unknown): JobRecord => (record && decrypt(record as JobRecord)) as JobRecord;
   const contextOf = ({ id, epoch }: Lease): string => `${id} ${epoch}`;
 
   function decryptValue(subject: string, text: string): string {
@@ -120,9 +122,9 @@ export function jobMethods(adapter: StorageAdapter, cipher: Cipher, onPlainClaim
 
     get: (id) => adapter.get(id).then((job) => job && decrypt(job)),
     getByKey: (type, key) => adapter.getByKey(type, key).then((job) => job && decrypt(job)),
-    cancel: (id, options) => adapter.cancel(id, options).then(decrypt),
-    redrive: (id, options?: StatesOption) => adapter.redrive(id, options).then(decrypt),
+    cancel: (id: string, options?: CancelOptions) => adapter.cancel(id, options).then(decryptChanged),
+    redrive: (id: string, options?: StatesOption) => adapter.redrive(id, options).then(decryptChanged),
     forget: (id) => adapter.forget(id).then(decrypt),
-    promote: (id) => adapter.promote(id).then(decrypt),
+    promote: (id: string, options?: QuietOption) => (options ? adapter.promote(id, options) : adapter.promote(id)).then(decryptChanged),
   };
 }

@@ -46,7 +46,7 @@ export function describeEncrypted(kit: StorageFixtureFactory, ownExceptions: Kit
   const adapted = chapters.map((chapter) =>
     chapter.cases.some(({ title }) => title in exceptions) ? { ...chapter, cases: chapter.cases.map(adapt) } : chapter,
   );
-  describeChapters(adapted, { ...kit, checksStates: true, create: async () => wrapFixture(await kit.create()) });
+  describeChapters(adapted, { ...kit, create: async () => wrapFixture(await kit.create()) });
 }
 
 function wrapFixture(fixture: StorageFixture): StorageFixture {

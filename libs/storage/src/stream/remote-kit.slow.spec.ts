@@ -14,6 +14,6 @@ const kit = {
   sample: new RemoteStorageAdapter({ url: 'http://127.0.0.1:1' }),
 };
 
-describeStorageAdapter('RemoteStorageAdapter on a WAL', { ...kit, seeds: 0, checksStates: true });
+describeStorageAdapter('RemoteStorageAdapter on a WAL', { ...kit, seeds: 0 });
 describe('RemoteStorageAdapter on a WAL', () => describeWalks(kit));
 if (byTier({ short: false, full: true })) describe('RemoteStorageAdapter on a WAL', () => describePadded(kit, 6_000_000));

@@ -29,7 +29,7 @@ export function describeChapters(selected: readonly KitChapter[], factory: Stora
   for (const chapter of selected) {
     describe(chapter.title, () => {
       for (const kitCase of WALKS.includes(chapter) ? chapter.cases.slice(0, seeds) : chapter.cases) {
-        const register = factory.sample && !appliesTo(kitCase.only, factory.sample, factory.checksStates) ? it.skip : test;
+        const register = factory.sample && !appliesTo(kitCase.only, factory.sample) ? it.skip : test;
         // Jest and Mocha would treat a named parameter as a callback that the test has to call.
         register(caseTitle(kitCase), async function (...args) {
           if (!(await runCase(kitCase, factory))) (args[0] ?? this)?.skip?.();

@@ -4,10 +4,7 @@ import assert from './assert.js';
 import type { StorageFixture, StorageFixtureFactory } from './storage-fixture.js';
 import { Workbench } from './workbench.js';
 
-/**
- * A capability that a case requires. `unshared` means `shared: false`, and `importer` means that the adapter implements `JobImporter`.
- * `checksStates` is an option of the factory.
- */
+/** A capability that a case requires. `unshared` means `shared: false`, and `importer` means that the adapter implements `JobImporter`. */
 export type KitCondition =
   | 'persistent'
   | 'shared'
@@ -66,9 +63,9 @@ export function caseTitle({ title, only }: KitCase): string {
 }
 
 /** Runs one case on its own storage, and disposes of the storage. Resolves with false if the case does not apply to the adapter. */
-export async function runCase(kitCase: KitCase, { create, sample, checksStates }: StorageFixtureFactory): Promise<boolean> {
+export async function runCase(kitCase: KitCase, { create, sample }: StorageFixtureFactory): Promise<boolean> {
   const fixture = await create();
-  const applies = appliesTo(kitCase.only, fixture.adapter, checksStates);
+  const applies = appliesTo(kitCase.only, fixture.adapter);
   try {
     if (sample)
       assert.deepEqual(abilities(sample), abilities(fixture.adapter), 'the sample has the capabilities of the adapter under test');
@@ -94,10 +91,9 @@ function abilities(adapter: StorageAdapter): string[] {
   return flags.flatMap(([name, value]) => (value === true ? [name] : [])).sort();
 }
 
-export function appliesTo(conditions: readonly KitCondition[] = [], adapter: StorageAdapter, checksStates = false): boolean {
+export function appliesTo(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {
   const { capabilities } = adapter;
   return conditions.every((condition) => {
-    if (condition === 'checksStates') return checksStates;
     if (condition === 'importer') return isJobImporter(adapter);
     return condition === 'unshared' ? !capabilities.shared : capabilities[condition] === true;
   });

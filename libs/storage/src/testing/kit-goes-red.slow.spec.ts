@@ -77,7 +77,7 @@ const QUIET_TURNS = 1000;
 /** Runs a case, and returns `pass`, `assertion`, `hang` or the code of the storage's error. Any other error is thrown. */
 async function outcomeOf(kitCase: KitCase, create: () => StorageFixture): Promise<string> {
   try {
-    await runCase(kitCase, { create, checksStates: true });
+    await runCase(kitCase, { create });
     return 'pass';
   } catch (thrown) {
     // A walk wraps the error, to add its seed and its steps.

@@ -59,7 +59,7 @@ function inMemory(
 
 async function run(chapter: KitChapter, create: () => StorageFixture): Promise<void> {
   const { cases } = chapter;
-  for (const kitCase of WALKS.includes(chapter) ? cases.slice(0, 1) : cases) await runCase(kitCase, { create, checksStates: true });
+  for (const kitCase of WALKS.includes(chapter) ? cases.slice(0, 1) : cases) await runCase(kitCase, { create });
 }
 
 const named = (all: readonly KitChapter[]) => all.map((chapter) => [chapter.title, chapter] as const);

@@ -66,5 +66,5 @@ export function describePadded(kit: StorageFixtureFactory, bytes: number, subjec
   }
 
   const selected = chapters.filter(({ title }) => subjects.test(title) && !/walk|random/i.test(title));
-  describe(`with payloads of ${bytes} bytes`, () => describeChapters(selected, { create, sample: kit.sample, checksStates: true }));
+  describe(`with payloads of ${bytes} bytes`, () => describeChapters(selected, { create, sample: kit.sample }));
 }

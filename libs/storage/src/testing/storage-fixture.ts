@@ -47,9 +47,4 @@ export interface StorageFixtureFactory {
    * `crash` must then leave the other fixtures alone.
    */
   readonly concurrent?: boolean;
-  /**
-   * Also tests that `cancel` and `redrive` apply their option `states` atomically (R43). The default is false. The capability of this
-   * name is not enough, because a subclass of a built-in adapter inherits it even if it drops the option.
-   */
-  readonly checksStates?: boolean;
 }

@@ -4,7 +4,7 @@ import { memoryKit } from './kit.fixture.js';
 import { MemoryStorageAdapter } from './memory.adapter.js';
 
 // The random walks are in walks.slow.spec.ts.
-describeStorageAdapter('MemoryStorageAdapter', { ...memoryKit, seeds: 0, checksStates: true });
+describeStorageAdapter('MemoryStorageAdapter', { ...memoryKit, seeds: 0 });
 
 describe('MemoryStorageAdapter, reopened', () => {
   it('rejects the lease of a job that reported progress before the storage was closed', async () => {

@@ -10,6 +10,6 @@ jest.setTimeout(300_000);
 describePostgres('PostgreSQL', () => {
   const kit = usePostgresKit();
   // The random walks are in walks.slow.spec.ts.
-  describeStorageAdapter('PostgresStorageAdapter', { ...kit, seeds: 0, checksStates: true });
+  describeStorageAdapter('PostgresStorageAdapter', { ...kit, seeds: 0 });
   if (byTier({ short: false, full: true })) describePadded(kit, 6_000_000);
 });

@@ -489,18 +489,24 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#outage.inOrder(() => this.#operator.pause(queue, forMs));
   }
 
-  protected override async doCancel(id: string, force = false, dead = false, states?: readonly JobState[]): Promise<JobRecord> {
-    const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force, dead, states));
+  protected override async doCancel(
+    id: string,
+    force = false,
+    dead = false,
+    states?: readonly JobState[],
+    quiet?: boolean,
+  ): Promise<JobRecord | null> {
+    const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force, dead, states, quiet));
     this.emit({ type: 'ended', id });
     return job;
   }
 
-  protected override doPromote(id: string): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#changes.promote(id));
+  protected override doPromote(id: string, quiet?: boolean): Promise<JobRecord | null> {
+    return this.#outage.inOrder(() => this.#changes.promote(id, quiet));
   }
 
-  protected override doRedrive(id: string, states?: readonly JobState[]): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#changes.redrive(id, states));
+  protected override doRedrive(id: string, states?: readonly JobState[], quiet?: boolean): Promise<JobRecord | null> {
+    return this.#outage.inOrder(() => this.#changes.redrive(id, states, quiet));
   }
 
   protected override async doForget(id: string): Promise<JobRecord> {

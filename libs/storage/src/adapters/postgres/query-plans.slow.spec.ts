@@ -44,7 +44,9 @@ const PREPARED = [
   bookmarks,
 ]
   .flatMap((module) => Object.values(module) as (Partial<Statement> | jobChanges.JobChange)[])
-  .flatMap((value): Partial<Statement>[] => (typeof value === 'object' && 'batch' in value ? [value.batch, value.single] : [value]))
+  .flatMap((value): Partial<Statement>[] =>
+    typeof value === 'object' && 'whole' in value ? [value.whole, value.quiet].flatMap(({ batch, single }) => [batch, single]) : [value],
+  )
   .flatMap((value) => (typeof value === 'object' && 'sized' in value ? [value, value.sized as Statement] : [value]))
   .filter(
     (statement): statement is Required<Statement> =>

@@ -9,7 +9,7 @@ describeRedis('Redis', () => {
   const redis = useRedis();
 
   // The random walks are in walks.slow.spec.ts.
-  describeStorageAdapter('RedisStorageAdapter', { ...redisKit(redis), seeds: 0, checksStates: true });
+  describeStorageAdapter('RedisStorageAdapter', { ...redisKit(redis), seeds: 0 });
   describePadded(redisKit(redis), 300_000, byTier({ short: /^(claim|groups .*)$/, full: /claim|groups|cancel|promote|redrive/ }));
 
   it('keeps the message of a requeue as the error of its job', async () => {

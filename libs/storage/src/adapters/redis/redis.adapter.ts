@@ -441,20 +441,26 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#pause(queue, forMs);
   }
 
-  protected override doCancel(id: string, force?: boolean, dead?: boolean, states?: readonly JobState[]): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#actions.change('cancel', id, [force ? 'force' : '', dead ? 'dead' : ''], states));
+  protected override doCancel(
+    id: string,
+    force?: boolean,
+    dead?: boolean,
+    states?: readonly JobState[],
+    quiet?: boolean,
+  ): Promise<JobRecord | null> {
+    return this.#outage.inOrder(() => this.#actions.change('cancel', id, [force ? 'force' : '', dead ? 'dead' : ''], states, quiet));
   }
 
-  protected override doPromote(id: string): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#actions.change('promote', id));
+  protected override doPromote(id: string, quiet?: boolean): Promise<JobRecord | null> {
+    return this.#outage.inOrder(() => this.#actions.change('promote', id, [], undefined, quiet));
   }
 
-  protected override doRedrive(id: string, states?: readonly JobState[]): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#actions.change('redrive', id, [], states));
+  protected override doRedrive(id: string, states?: readonly JobState[], quiet?: boolean): Promise<JobRecord | null> {
+    return this.#outage.inOrder(() => this.#actions.change('redrive', id, [], states, quiet));
   }
 
   protected override doForget(id: string): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#actions.change('forget', id));
+    return this.#outage.inOrder(() => this.#actions.forget(id));
   }
 
   protected override doDeleteJob(id: string, states: readonly JobState[]): Promise<boolean> {

@@ -8,7 +8,6 @@ describeStorageAdapter('WalStorageAdapter', {
   create: () => new WalFixture(),
   sample: new WalFixture().adapter,
   seeds: 0,
-  checksStates: true,
 });
 
 it('aborts its replay when it is closed, and loses nothing', async () => {

@@ -41,6 +41,7 @@ import { queueStates } from './queue-states.js';
 import { rate } from './rate.js';
 import { reap } from './reap.js';
 import { records } from './records.js';
+import { quietChanges } from './quiet-changes.js';
 import { redrive } from './redrive.js';
 import { refund } from './refund.js';
 import { repeat } from './repeat.js';
@@ -113,6 +114,7 @@ export const chapters: readonly KitChapter[] = [
   deleteJob,
   updateJob,
   expectedStates,
+  quietChanges,
   filters,
   queueRetention,
   timedPause,

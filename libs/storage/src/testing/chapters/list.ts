@@ -113,6 +113,21 @@ export const list: KitChapter = {
       },
     },
     {
+      title: 'omits at most the logs from a list without logs, and keeps them by default',
+      async run(bench) {
+        await bench.add({ payload: 'long '.repeat(200) });
+        await bench.adapter.extend([{ lease: await bench.take(), log: ['a line'] }], 60_000);
+        for (const filter of [{}, { state: 'active' }, { createdFrom: 1 }] as const) {
+          const { jobs } = await bench.adapter.list({ ...filter, logs: false });
+          assert.deepEqual(
+            jobs.map((job) => ({ ...job, log: ['a line'] })),
+            await bench.all(),
+          );
+          assert.deepEqual((await bench.adapter.list({ ...filter, brief: true })).jobs[0]!.log, ['a line']);
+        }
+      },
+    },
+    {
       title: 'returns every job once, in pages of at most limit, which defaults to 100',
       async run(bench) {
         const ids = await bench.addAll(250);

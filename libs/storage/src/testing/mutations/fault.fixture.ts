@@ -7,7 +7,7 @@ import {
   type JobRecord,
   type NewJob,
 } from '../../contract/index.js';
-import type { Lease, StorageAdapter } from '../../contract/index.js';
+import type { Lease, StatesOption, StorageAdapter } from '../../contract/index.js';
 import type { KitChapter } from '../kit-case.js';
 
 type Storage = StorageAdapter & JobExporter & JobImporter;
@@ -58,8 +58,9 @@ export function shows(change: (job: JobRecord) => Partial<JobRecord>): Fault {
     claim: (request) => sound.claim(request).then((jobs) => jobs.map(changed)),
     get: (id) => sound.get(id).then((job) => job && changed(job)),
     list: (query) => sound.list(query).then((page) => ({ ...page, jobs: page.jobs.map(changed) })),
-    cancel: (id, options) => sound.cancel(id, options).then(changed),
-    redrive: (id) => sound.redrive(id).then(changed),
+    // A quiet call resolves with null.
+    cancel: (id, options) => sound.cancel(id, options).then((job) => job && changed(job)),
+    redrive: (id, options?: StatesOption) => sound.redrive(id, options).then((job) => job && changed(job)),
     forget: (id) => sound.forget(id).then(changed),
   });
 }

@@ -1,11 +1,13 @@
 import { hasCode, type JobRecord } from '../../contract/index.js';
 import { cancel } from '../chapters/cancel.js';
+import { expectedStates } from '../chapters/expected-states.js';
 import { forget } from '../chapters/forget.js';
 import { list } from '../chapters/list.js';
 import { pause } from '../chapters/pause.js';
 import { promote } from '../chapters/promote.js';
 import { prune } from '../chapters/prune.js';
 import { queueStates } from '../chapters/queue-states.js';
+import { quietChanges } from '../chapters/quiet-changes.js';
 import { redrive } from '../chapters/redrive.js';
 import { schedules } from '../chapters/schedules.js';
 import { shows, type Fault, type Mutation } from './fault.fixture.js';
@@ -31,6 +33,27 @@ function afterRedrive(change: (job: JobRecord, dead: JobRecord) => Partial<JobRe
 }
 
 export const operatorMutations: readonly Mutation[] = [
+  {
+    name: 'an adapter declares checksStates, but drops the states of a cancellation',
+    noticedBy: expectedStates,
+    rule: 'cancels a job only if it is in one of the given states',
+    walk: false,
+    fault: (sound) => ({ cancel: (id, options) => sound.cancel(id, { ...options, states: undefined }) }),
+  },
+  {
+    name: 'an adapter declares checksStates, but drops the states of a retry',
+    noticedBy: expectedStates,
+    rule: 'retries a job only if it is in one of the given states',
+    walk: false,
+    fault: (sound) => ({ redrive: (id) => sound.redrive(id) }),
+  },
+  {
+    name: 'a quiet cancellation hides its rejection',
+    noticedBy: quietChanges,
+    rule: 'rejects a quiet call as it rejects any other',
+    walk: false,
+    fault: (sound) => ({ cancel: (id, options) => sound.cancel(id, options).catch(() => null as never) }),
+  },
   {
     name: 'a late change of a schedule overwrites an earlier one',
     noticedBy: schedules,

@@ -48,7 +48,7 @@ describePostgres('a clean-up on PostgreSQL', () => {
   });
 
   it('lets the renewal after the save report a cancellation that had not committed yet', async () => {
-    await transaction.query(CANCEL.batch.text, [['a'], ['active']]);
+    await transaction.query(CANCEL.whole.batch.text, [['a'], ['active']]);
     const armed = adapter.save(job, CLEAN_UP_VALUE, '').then(() => adapter.extend([{ lease: job }], CLAIM.leaseMs));
     expect(await commitDuring(armed)).toEqual(['cancel_requested']);
   });

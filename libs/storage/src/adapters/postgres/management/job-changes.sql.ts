@@ -10,11 +10,17 @@ import { JOB_COLUMNS } from '../schema/row-codec.js';
  * An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row, and neither
  * do those that do not fit into the reply.
  */
-export interface JobChange {
+export interface ChangeStatements {
   /** Skips locked jobs, so it cannot deadlock. */
   readonly batch: Statement;
   /** Waits up to $3 for a locked job. */
   readonly single: Statement;
+}
+
+export interface JobChange {
+  readonly whole: ChangeStatements;
+  /** Returns only the ids, so all jobs fit into the reply. */
+  readonly quiet: ChangeStatements;
 }
 
 interface ChangeOptions {
@@ -36,7 +42,7 @@ const WAITING_FIRST = `CASE WHEN job.state <> 'delayed' OR job.waits_for IS NULL
     WHEN job.waits_for = 'children' AND (job.grp IS NULL OR job.starts = 0) THEN 0 ELSE 2 END`;
 
 function changeJobs(name: string, { change, lock = 'NO KEY UPDATE', where = 'true', rank = '0' }: ChangeOptions): JobChange {
-  const text = (timeout: string, onLocked: string): string => `
+  const text = (isQuiet: boolean, timeout: string, onLocked: string): string => `
 WITH locked AS MATERIALIZED (
   SELECT job.id, job.epoch, job.state, job.cancel_requested, job.starts, job.created_at, job.xmin AS version,
     place, ${rank} AS rank, ${JOB_BYTES}
@@ -44,14 +50,15 @@ WITH locked AS MATERIALIZED (
   JOIN orchd.job ON ${matches('job.id', 'call.id')} AND strpos(call.states, job.state) > 0 AND ${where}
   ORDER BY place FOR ${lock} OF job ${onLocked}
 ),
-held AS MATERIALIZED (SELECT *, nextval('orchd.tick') AS turn, ${NOW} AS now FROM ${untilFull('locked', 'rank, place')} ORDER BY place),
+held AS MATERIALIZED (SELECT *, nextval('orchd.tick') AS turn, ${NOW} AS now FROM ${isQuiet ? 'locked' : untilFull('locked', 'rank, place')} ORDER BY place),
 ${change}
-SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED}, ${SEND_TIMEOUT} FROM job`;
+SELECT ${isQuiet ? 'job.id' : JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED}, ${SEND_TIMEOUT} FROM job`;
   const timeout = `(SELECT set_config('lock_timeout', $3, true) OFFSET 0) AS timeout, `;
-  return {
-    batch: { name: `orchd_${name}_all`, lane: 'write', text: text('', 'SKIP LOCKED') },
-    single: { name: `orchd_${name}`, lane: 'write', text: text(timeout, '') },
-  };
+  const statements = (prefix: string, isQuiet: boolean): ChangeStatements => ({
+    batch: { name: `${prefix}_all`, lane: 'write', text: text(isQuiet, '', 'SKIP LOCKED') },
+    single: { name: prefix, lane: 'write', text: text(isQuiet, timeout, '') },
+  });
+  return { whole: statements(`orchd_${name}`, false), quiet: statements(`orchd_${name}_quietly`, true) };
 }
 
 const STEPS = `orchd.saved WHERE job_id = held.id AND job_created_at = held.created_at AND kind = 'steps'`;
@@ -206,7 +213,7 @@ waiting_job AS (
 ),
 job AS (SELECT * FROM finished UNION ALL SELECT * FROM waiting_job),
 ${notifyWaiting('job WHERE $6 IS NOT NULL')}`,
-}).single;
+}).whole.single;
 
 const UNCHANGED = `(
   SELECT job.id, place, ${JOB_BYTES} FROM unnest($2::text[]) WITH ORDINALITY AS call (id, place) JOIN orchd.job ON ${matches('job.id', 'call.id')}

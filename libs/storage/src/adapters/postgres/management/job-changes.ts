@@ -21,6 +21,7 @@ import {
   PROMOTE_EARLY,
   REDRIVE,
   UPDATE,
+  type ChangeStatements,
   type JobChange,
 } from './job-changes.sql.js';
 
@@ -28,19 +29,24 @@ interface Call {
   readonly id: string;
   /** The states in which the change applies. */
   readonly states: readonly JobState[];
+  /** Whether the caller does not need the changed job. Quiet and other calls never share a statement. */
+  readonly quiet?: boolean;
   /** Recognizes a job in one of these states that the statement leaves unchanged on purpose. */
   readonly isExempt?: (job: JobRecord) => boolean;
 }
 
-/** If the job was not changed, `job` is what a later statement found. */
-type Outcome = { readonly isChanged: true; readonly job: JobRecord } | { readonly isChanged: false; readonly job: JobRecord | null };
+interface Outcome {
+  readonly isChanged: boolean;
+  /** The changed job, or null if the call is quiet. If the job was not changed, this is what a later statement found. */
+  readonly job: JobRecord | null;
+}
 
 /** Decoding more rows at once would delay the other calls of the process. */
 const JOBS_PER_STATEMENT = 250;
 
 /** An operator's actions on single jobs. Concurrent calls of the same action share a statement. */
 export class JobChanges {
-  readonly #batchers = new Map<JobChange, CommandBatcher<Call, Outcome | null>>();
+  readonly #batchers = new Map<ChangeStatements, CommandBatcher<Call, Outcome | null>>();
   readonly #running = new Set<Promise<unknown>>();
 
   constructor(
@@ -49,9 +55,10 @@ export class JobChanges {
     private readonly reconcile: Reconcile,
   ) {}
 
-  async cancel(id: string, force: boolean, dead: boolean, states?: readonly JobState[]): Promise<JobRecord> {
+  async cancel(id: string, force: boolean, dead: boolean, states?: readonly JobState[], quiet = false): Promise<JobRecord | null> {
     const call: Call = {
       id,
+      quiet,
       states: limitedTo(states, ['delayed', 'ready', 'active']),
       isExempt: ({ cleanUp }) => !force && cleanUp !== undefined,
     };
@@ -61,20 +68,20 @@ export class JobChanges {
     if (job?.finishedAt === null) return job;
     if (!dead || job?.state !== 'dead') throw alreadyFinished(existing(id, job));
     if (job.emptied) throw jobIsEmptied(id);
-    const outcome = await this.#change(force ? FORCE_CANCEL_DEAD : CANCEL_DEAD, { id, states: ['dead'], isExempt: isEmptied });
+    const outcome = await this.#change(force ? FORCE_CANCEL_DEAD : CANCEL_DEAD, { id, quiet, states: ['dead'], isExempt: isEmptied });
     // Another process may have retried or deleted the job between the two statements.
-    return outcome.isChanged ? outcome.job : this.cancel(id, force, dead, states);
+    return outcome.isChanged ? outcome.job : this.cancel(id, force, dead, states, quiet);
   }
 
-  async promote(id: string): Promise<JobRecord> {
-    const job = existing(id, (await this.#change(PROMOTE_EARLY, { id, states: ['delayed'] })).job);
-    if (job.finishedAt !== null) throw alreadyFinished(job);
-    return job;
+  async promote(id: string, quiet = false): Promise<JobRecord | null> {
+    const { isChanged, job } = await this.#change(PROMOTE_EARLY, { id, quiet, states: ['delayed'] });
+    if (isChanged || job?.finishedAt === null) return job;
+    throw alreadyFinished(existing(id, job));
   }
 
-  async redrive(id: string, states?: readonly JobState[]): Promise<JobRecord> {
+  async redrive(id: string, states?: readonly JobState[], quiet = false): Promise<JobRecord | null> {
     const isExempt = (job: JobRecord): boolean => isEmptied(job) || wasCleanedUp(job);
-    const { isChanged, job } = await this.#change(REDRIVE, { id, states: limitedTo(states, ['dead', 'cancelled']), isExempt });
+    const { isChanged, job } = await this.#change(REDRIVE, { id, quiet, states: limitedTo(states, ['dead', 'cancelled']), isExempt });
     if (isChanged) return job;
     assertInStates(job, states);
     if (job !== null && wasCleanedUp(job)) throw jobWasCleanedUp(id);
@@ -84,12 +91,12 @@ export class JobChanges {
 
   async forget(id: string): Promise<JobRecord> {
     const { isChanged, job } = await this.#change(DELETE, { id, states: ['done', 'dead', 'cancelled'] });
-    if (isChanged) return job;
+    if (isChanged) return job!;
     throw new OrchdError('not_finished', `job ${id} is ${existing(id, job).state}`);
   }
 
   async delete(id: string, states: readonly JobState[]): Promise<boolean> {
-    const { isChanged, job } = await this.#change(DELETE, { id, states: states.filter((state) => state !== 'active') });
+    const { isChanged, job } = await this.#change(DELETE, { id, quiet: true, states: states.filter((state) => state !== 'active') });
     if (job?.state === 'active' && states.includes('active')) throw jobIsRunning(id);
     return isChanged;
   }
@@ -99,7 +106,7 @@ export class JobChanges {
     const values = [payload === undefined ? null : encodeText(payload), priority ?? null, runAt ?? null];
     const isExempt = (job: JobRecord): boolean => isEmptied(job) || (runAt !== undefined && waitsAgainForOnlySlot(job));
     const { isChanged, job } = await this.#track(this.#changeOne(UPDATE, { id, states, isExempt }, values));
-    if (isChanged) return job;
+    if (isChanged) return job!;
     const found = existing(id, job);
     if (found.state === 'active') throw jobIsRunning(id);
     if (found.finishedAt === null) throw jobWaitsForSlot(id);
@@ -115,7 +122,8 @@ export class JobChanges {
     return call.finally(() => this.#running.delete(call));
   }
 
-  #change(change: JobChange, call: Call): Promise<Outcome> {
+  #change({ whole, quiet }: JobChange, call: Call): Promise<Outcome> {
+    const change = call.quiet ? quiet : whole;
     const send = (calls: readonly Call[]): Promise<(Outcome | Error | null)[]> => this.#apply(change.batch, calls);
     const batcher =
       this.#batchers.get(change) ??
@@ -144,16 +152,18 @@ export class JobChanges {
     if (rows.some(({ is_composed }) => is_composed)) await this.reconcile();
     const changed = new Map(rows.map((row) => [row.id, row]));
     // The trigger may change a composed job again after the statement has returned it, so such a job is read a second time.
-    const isDelete = statement === DELETE.batch || statement === DELETE.single;
+    const isDelete = statement === DELETE.whole.batch || statement === DELETE.whole.single;
     const mayDiffer = (row: JobRow): boolean => !isDelete && row.is_composed === true && row.finished_at === null;
     const isCut = mayBeFull(rows);
     const unchanged = isCut ? [] : calls.map(({ id }) => id).filter((id) => !changed.has(id));
-    const reread = rows.filter(mayDiffer).map(({ id }) => id as string);
+    const { quiet } = calls[0]!;
+    const reread = quiet ? [] : rows.filter(mayDiffer).map(({ id }) => id as string);
     const found = await this.#find(reread, unchanged).catch((error: Error) => error);
     const isFindCut = !(found instanceof Error) && mayBeFull(unchanged.flatMap((id) => found.get(id) ?? []));
     return calls.map(({ id }) => {
       const row = changed.get(id);
       if (row === undefined && isCut) return null;
+      if (row !== undefined && quiet) return { isChanged: true, job: null };
       if (found instanceof Error) return row === undefined ? found : { isChanged: true, job: decodeJob(row) };
       const job = found.get(id) ?? null;
       if (row === undefined) return job === null && isFindCut ? null : { isChanged: false, job };

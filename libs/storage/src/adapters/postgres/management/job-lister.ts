@@ -9,7 +9,7 @@ import { encodeText } from '../schema/text-codec.js';
 
 /*
  * $1 and $2 are the id and the turn of the cursor. $3 has the states, $4 the queue, $5 the type and $6 the dedupe key, and each may be null. $7
- * is the limit. If $8 is true, the payload and the result are omitted. In the order `oldest`, $2 is `beforeId` instead. `maxBytes`
+ * is the limit. $8 lists the columns to omit. In the order `oldest`, $2 is `beforeId` instead. `maxBytes`
  * comes last, if there is one.
  */
 
@@ -24,9 +24,13 @@ interface Listing {
 
 type Listings = Readonly<Record<'whole' | 'cut', Listing>>;
 
-const LISTED = JOB_COLUMNS.replace('job.payload', `CASE WHEN $8 THEN '' ELSE job.payload END AS payload`).replace(
-  'job.result',
-  'CASE WHEN $8 THEN NULL ELSE job.result END AS result',
+/** The columns that a list can omit, and what replaces them. */
+const OMISSIBLE = { payload: `''`, result: 'NULL', log: `'{}'` };
+
+const LISTED = Object.entries(OMISSIBLE).reduce(
+  (columns, [name, empty]) =>
+    columns.replace(`job.${name}`, `CASE WHEN '${name}' = ANY ($8::text[]) THEN ${empty} ELSE job.${name} END AS ${name}`),
+  JOB_COLUMNS,
 );
 
 /** Unlike `= ANY`, separate comparisons let the planner combine the partial indexes of the states. */
@@ -106,7 +110,7 @@ export async function listJobs(connections: PostgresConnections, read: Run, cloc
 }
 
 function readStep(connections: PostgresConnections, query: ListQuery): Promise<ListedRow[]> {
-  const { cursor, beforeId, state, queue, type, dedupeKey, order, limit, brief = false, maxBytes } = query;
+  const { cursor, beforeId, state, queue, type, dedupeKey, order, limit, brief, logs = true, maxBytes } = query;
   const isSearch = dedupeKey === undefined && hasFilters(query);
   const values = [
     listedStates(query),
@@ -114,7 +118,7 @@ function readStep(connections: PostgresConnections, query: ListQuery): Promise<L
     type,
     dedupeKey && encodeText(dedupeKey),
     limit,
-    brief,
+    [...(brief ? ['payload', 'result'] : []), ...(logs ? [] : ['log'])],
     ...(isSearch ? filterValues(query) : []),
     ...(maxBytes === undefined ? [] : [maxBytes]),
   ];

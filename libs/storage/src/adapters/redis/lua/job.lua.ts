@@ -129,12 +129,12 @@ local function read_text(job, name)
   return table.concat(pieces)
 end
 
--- Returns the names and values of the fields that have their own keys, or false if there are none. A brief read omits payload and result.
-local function read_external(id, hash, brief)
+-- Returns the names and values of the fields that have their own keys, or false if there are none. The set "omitted" is optional.
+local function read_external(id, hash, omitted)
   local external = false
   for at = 1, #hash, 2 do
     local name = hash[at]
-    if (PIECES[name] or name == 'log') and not (brief and (name == 'p' or name == 'r')) then
+    if (PIECES[name] or name == 'log') and not (omitted and omitted[name]) then
       external = external or {}
       external[#external + 1] = name
       external[#external + 1] = name == 'log' and redis.call('LRANGE', LOG .. id, 0, -1) or redis.call('GET', text_key(name, id))
@@ -149,9 +149,9 @@ local function pack_hash(hash)
 end
 
 -- Returns a JobReply (see record-codec.ts), or false if the job does not exist.
-local function job_reply(id, brief, hash)
+local function job_reply(id, omitted, hash)
   hash = hash or redis.call('HGETALL', JOB .. id)
-  return #hash > 0 and { id, pack_hash(hash), read_external(id, hash, brief) }
+  return #hash > 0 and { id, pack_hash(hash), read_external(id, hash, omitted) }
 end
 `;
 

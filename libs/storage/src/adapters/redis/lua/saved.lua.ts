@@ -113,8 +113,10 @@ export const bareJobs = script(
   `
 local ids = {}
 for index = 1, #ARGV, 2 do
-  local job = read_job(ARGV[index])
-  local owner = job and owner_of(job)
+  local found = redis.call('HMGET', JOB .. ARGV[index], 'at', 'new')
+  -- The field "new" starts with the origin, which is all that owner_of needs of it.
+  local job = { id = ARGV[index], at = found[1], origin = found[2] }
+  local owner = job.origin and owner_of(job)
   if owner and redis.call('EXISTS', composed_key('signal-heads', owner), composed_key('outcomes', owner), DEDUPE .. ARGV[index + 1]) == 0 then
     ids[#ids + 1] = job.id
   end

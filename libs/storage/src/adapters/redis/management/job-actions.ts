@@ -25,11 +25,13 @@ interface Action {
   readonly name: JobAction | 'delete' | 'signal';
   readonly id: string;
   readonly args: readonly string[];
+  /** Whether the reply is `changed` instead of the job. */
+  readonly quiet?: boolean | undefined;
 }
 
 type Rejection = 'missing' | 'other_state' | 'emptied' | 'cleaned_up' | 'waits_for_slot' | 'too_many';
 /** The job, its state if that state does not allow the action, or another outcome. */
-type ActionReply = JobReply | JobState | Rejection | 'deleted' | 'stored' | 'repeated';
+type ActionReply = JobReply | JobState | Rejection | 'changed' | 'deleted' | 'stored' | 'repeated';
 
 const PRUNE_STEP = 250;
 /** A process with other rules can keep invalidating the sets of the rules. The next call then tries again. */
@@ -58,7 +60,7 @@ export class JobActions {
         // The holder of a slot goes last only within its batch, so the first half could start a job that the second one removes.
         halveFrom: script === retire ? Infinity : undefined,
         async send(actions, follows) {
-          const flat = actions.flatMap(({ name, id, args }) => [name, id, String(args.length), ...args]);
+          const flat = actions.flatMap(({ name, id, args, quiet }) => [name, id, quiet ? 'quiet' : '', String(args.length), ...args]);
           return (await runner.run(script, [`${processId}:${script.name}`, follows ? 'follows' : '', ...flat])) as ActionReply[];
         },
       });
@@ -67,9 +69,20 @@ export class JobActions {
     this.#onEnded = onEnded;
   }
 
-  /** @param states the last argument of `cancel` and `redrive` */
-  async change(name: JobAction, id: string, args: readonly string[] = [], states?: readonly JobState[]): Promise<JobRecord> {
-    const reply = await this.#send({ name, id, args: states ? [...args, states.join(' ')] : args });
+  /**
+   * Resolves with null only if `quiet` is set.
+   *
+   * @param states the last argument of `cancel` and `redrive`
+   */
+  async change(
+    name: JobAction,
+    id: string,
+    args: readonly string[] = [],
+    states?: readonly JobState[],
+    quiet?: boolean,
+  ): Promise<JobRecord | null> {
+    const reply = await this.#send({ name, id, args: states ? [...args, states.join(' ')] : args, quiet });
+    if (reply === 'changed') return null;
     if (typeof reply === 'object') return decodeRecord(reply);
     if (reply === 'missing') throw new OrchdError('not_found', `there is no job ${id}`);
     if (reply === 'other_state') throw jobIsInOtherState(id, states!);
@@ -81,8 +94,12 @@ export class JobActions {
     throw reply === 'active' ? jobIsRunning(id) : new OrchdError('already_finished', `job ${id} is already ${reply}`);
   }
 
-  update(id: string, { payload, priority, runAt }: JobUpdate): Promise<JobRecord> {
-    return this.change('update', id, [String(priority ?? ''), String(runAt ?? ''), ...(payload === undefined ? [] : [payload])]);
+  async update(id: string, { payload, priority, runAt }: JobUpdate): Promise<JobRecord> {
+    return (await this.change('update', id, [String(priority ?? ''), String(runAt ?? ''), ...(payload === undefined ? [] : [payload])]))!;
+  }
+
+  async forget(id: string): Promise<JobRecord> {
+    return (await this.change('forget', id))!;
   }
 
   async delete(id: string, states: readonly JobState[]): Promise<boolean> {
@@ -125,7 +142,7 @@ export class JobActions {
       return isRetried;
     };
     const answered: Promise<boolean> = reply.then(
-      (job) => forget(typeof job === 'object'),
+      (outcome) => forget(outcome === 'changed' || typeof outcome === 'object'),
       () => forget(false),
     );
     this.#retries.set(action.id, answered);

@@ -45,7 +45,7 @@ async function pick(calls: ReadCalls, query: ListQuery, ids: readonly string[]):
   if (isDescending) candidates.reverse();
   const jobs: JobRecord[] = [];
   for (let at = 0; at < candidates.length;) {
-    const found = await calls.get(candidates.slice(at, at + Math.max(limit, DEFAULT_LIMIT)), query.brief);
+    const found = await calls.get(candidates.slice(at, at + Math.max(limit, DEFAULT_LIMIT)), query);
     at += found.length;
     for (const job of found) {
       if (job === null || !matches(job, query)) continue;

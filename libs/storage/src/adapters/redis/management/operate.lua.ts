@@ -27,6 +27,8 @@ function forEachAction(actions: string, goesLast = 'false'): string {
 local actions = {}
 -- The ids of the jobs that are waiting for shared index writes.
 local sharing = {}
+-- Whether the caller of the running action does not need the job.
+local is_quiet = false
 
 local function flush()
   -- An action that runs on its own has already reconciled in commit.
@@ -37,6 +39,7 @@ local function flush()
 end
 
 local function reply_with(job)
+  if is_quiet then return 'changed' end
   local reply = job_reply(job.id)
   charge_reply(reply[3])
   return reply
@@ -92,22 +95,23 @@ elseif redis.call('EXISTS', cut_key) == 1 then
   reply_bytes_left = 0
 end
 
-local function run(at, name, id, args, is_last)
+local function run(at, name, id, mode, args, is_last)
   replies[at] = false
   is_cut = reply_bytes_left <= 0
   if is_cut then return end
   if sharing[id] then flush() end
   local job = read_job(id)
-  if job and not is_last and ${goesLast} then return table.insert(last, { at, name, id, args }) end
+  if job and not is_last and ${goesLast} then return table.insert(last, { at, name, id, mode, args }) end
   local is_alone = job and (job.limit or job.parent_at)
   if not is_alone then sharing[id] = true elseif next(sharing) then flush() end
+  is_quiet = mode == 'quiet'
   replies[at] = job and actions[name](job, {}, args) or 'missing'
   if is_alone then flush() end
 end
 
 local is_complete, failure = pcall(function()
-  for name in next_arg do run(#replies + 1, name, next_arg(), next_list()) end
-  for _, action in ipairs(last) do run(action[1], action[2], action[3], action[4], true) end
+  for name in next_arg do run(#replies + 1, name, next_arg(), next_arg(), next_list()) end
+  for _, action in ipairs(last) do run(action[1], action[2], action[3], action[4], action[5], true) end
 end)
 -- A damaged job must not leave the jobs before it out of their indexes.
 if next(sharing) then flush() end
@@ -123,9 +127,9 @@ const HOLDS_SLOT = `job.limit and not is_finished(job.is) and job.waits ~= 'grou
 /**
  * Cancels and deletes jobs. For an active job, `cancel` records the request and notifies all processes, one of which runs the job.
  *
- * - Arguments: the name of the sender, `follows` if its previous batch is unanswered, and for each action its name, the job id and a list
- *   of arguments. Those of `delete` are the states in which it applies. Those of `cancel` are `force` and `dead`, each of which is empty if
- *   it is not set, and optionally the states in which it applies.
+ * - Arguments: the name of the sender, `follows` if its previous batch is unanswered, and for each action its name, the job id, `quiet`
+ *   or an empty string, and a list of arguments. Those of `delete` are the states in which it applies. Those of `cancel` are `force` and
+ *   `dead`, each of which is empty if it is not set, and optionally the states in which it applies.
  * - Reads: the jobs.
  * - Writes: the jobs' keys, all indexes, `ctl`, the epoch floor in `fmt`, and the jobs' groups and parents.
  * - Reply: an `ActionReply` for each action. If the jobs are large, it is null for those that did not run. At least one runs,

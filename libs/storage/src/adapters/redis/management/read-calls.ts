@@ -35,12 +35,18 @@ export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patience
   readonly budget: number;
 }
 
+type ListedParts = Pick<ListQuery, 'brief' | 'logs'>;
+
+function omittedFields({ brief, logs = true }: ListedParts): string {
+  return `${brief ? 'p r' : ''} ${logs ? '' : 'log'}`;
+}
+
 export class ReadCalls {
   constructor(private readonly runner: ScriptRunner) {}
 
   /** If the jobs are large, the result covers only the first ids, but always at least one. */
-  async get(ids: readonly string[], brief = false): Promise<(JobRecord | null)[]> {
-    const replies = (await this.runner.run(get, [brief ? '1' : '0', ...ids])) as (JobReply | null)[];
+  async get(ids: readonly string[], parts: ListedParts = {}): Promise<(JobRecord | null)[]> {
+    const replies = (await this.runner.run(get, [omittedFields(parts), ...ids])) as (JobReply | null)[];
     return replies.map((reply) => reply && decodeRecord(reply));
   }
 
@@ -86,9 +92,18 @@ export class ReadCalls {
     return { groups, isPartial: isPartial === 1 };
   }
 
-  async list({ cursor, beforeId, limit, budget, state, states, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
+  async list({ cursor, beforeId, limit, budget, state, states, queue, type, brief, logs, order, ...filters }: ListStep): Promise<JobPage> {
     const listed = state ?? states?.join() ?? '';
-    const args = [cursor ?? '', String(limit), String(budget), listed, queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
+    const args = [
+      cursor ?? '',
+      String(limit),
+      String(budget),
+      listed,
+      queue ?? '',
+      type ?? '',
+      omittedFields({ brief, logs }),
+      order ?? 'oldest',
+    ];
     const [jobs, nextCursor] = (await this.runner.run(list, [...args, beforeId ?? '', ...encodeFilters(filters)])) as [JobReply[], string];
     return { jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)), nextCursor: nextCursor || null };
   }

@@ -7,8 +7,14 @@ import { PAUSE_EXPIRY } from './pause.lua.js';
 import { CLOCK, NAMES } from '../lua/prelude.lua.js';
 
 const CHARGED_REPLY = `
-local function charged_job_reply(id, brief)
-  local job = job_reply(id, brief)
+local function set_of(words)
+  local set = {}
+  for word in string.gmatch(words, '%S+') do set[word] = true end
+  return set
+end
+
+local function charged_job_reply(id, omitted)
+  local job = job_reply(id, omitted)
   charge_reply(job and job[3])
   return job
 end
@@ -17,7 +23,7 @@ end
 /**
  * Reads jobs by id.
  *
- * - Arguments: 1 to omit long payloads and results, then the ids.
+ * - Arguments: the fields to omit if they have their own keys, then the ids.
  * - Reads: the jobs.
  * - Reply: the job or nil for each id. If the jobs are large, the reply covers only the first ids, but always at least one.
  */
@@ -26,9 +32,9 @@ export const get = script(
   'read',
   [NAMES, FIELDS, READ_JOB, REPLY_BUDGET, CHARGED_REPLY],
   `
-local brief, jobs = ARGV[1] == '1', {}
+local omitted, jobs = set_of(ARGV[1]), {}
 for index = 2, #ARGV do
-  jobs[index - 1] = charged_job_reply(ARGV[index], brief)
+  jobs[index - 1] = charged_job_reply(ARGV[index], omitted)
   if reply_bytes_left <= 0 then break end
 end
 return jobs
@@ -144,7 +150,7 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
  * Performs one step of a listing.
  *
  * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the states, queue and type
- *   (empty for any), 1 to omit long payloads and results, the order, the upper bound of the ids and the range of creation times (empty
+ *   (empty for any), the fields to omit as in `get`, the order, the upper bound of the ids and the range of creation times (empty
  *   for any), and pairs of a string field and a string that it must contain.
  * - Reads: the id index or the sorted set of the state, and the jobs.
  * - Reply: the jobs, which are fewer if they are large, and the next cursor (empty at the end).
@@ -155,7 +161,7 @@ export const list = script(
   [NAMES, FIELDS, READ_JOB, IDS, REPLY_BUDGET, CHARGED_REPLY],
   `
 local cursor, limit, budget = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local state, queue, type_name, brief, order = ARGV[4], ARGV[5], ARGV[6], ARGV[7] == '1', ARGV[8]
+local state, queue, type_name, omitted, order = ARGV[4], ARGV[5], ARGV[6], set_of(ARGV[7]), ARGV[8]
 local before_id, created_from, created_before = ARGV[9], tonumber(ARGV[10]), tonumber(ARGV[11])
 
 local function contains(id, name, part)
@@ -202,7 +208,7 @@ end
 local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget, before_id ~= '' and before_id)
 local jobs = {}
 for _, id in ipairs(ids) do
-  local job = matches(id) and charged_job_reply(id, brief)
+  local job = matches(id) and charged_job_reply(id, omitted)
   if job then jobs[#jobs + 1] = job end
   if #jobs == limit or reply_bytes_left <= 0 then return { jobs, cursor_at(id) } end
 end

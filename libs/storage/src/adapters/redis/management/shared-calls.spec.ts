@@ -92,6 +92,18 @@ describeRedis('concurrent calls on Redis', () => {
     expect([cancelled!.state, (await adapter.get(ids[3]!))!.state]).toEqual(['cancelled', 'cancelled']);
   });
 
+  it('cancel a job after its quiet retry, even if that retry waits behind large jobs', async () => {
+    const ids = await fill(4, JSON.stringify('x'.repeat(600_000)));
+    await Promise.all(ids.map((id) => adapter.cancel(id)));
+    await Promise.all([...ids.map((id) => adapter.redrive(id, { quiet: id === ids[3] })), adapter.cancel(ids[3]!, { quiet: true })]);
+    expect(await adapter.counts()).toMatchObject({ ready: 3, cancelled: 1 });
+  });
+
+  it('change large jobs in one script call if they are quiet', async () => {
+    const ids = await fill(5, JSON.stringify('x'.repeat(600_000)));
+    expect(await count('evalsha', () => Promise.all(ids.map((id) => adapter.cancel(id, { quiet: true }))))).toBe(1);
+  });
+
   it.each<[string, (id: string) => Promise<unknown>]>([
     ['a signal', (id) => adapter.signal(id, 'note', '1')],
     ['an update', (id) => adapter.updateJob(id, { priority: 2 })],
