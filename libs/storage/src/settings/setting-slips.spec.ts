@@ -29,14 +29,17 @@ it('accepts a password that looks like a variable', () => {
 });
 
 describe('a path that no shell has expanded', () => {
-  it.each(['~', '~/data', '~ada/data', '$HOME/x', '${HOME}/x', '$(HOME)/x', '/srv/jobs-$USER', '%APPDATA%\\jobs', '$env:TEMP'])(
+  it.each(['~', '~/data', '~ada/data', '$HOME/x', '${HOME}/x', '$(HOME)/x', '/srv/jobs-$USER', '%APPDATA%\\jobs', '%CD%', '$env:TEMP'])(
     'is rejected: %s',
     (path) => expect(() => checkExpanded('dir', path)).toThrow('not expanded'),
   );
 
-  it.each(['data~', './~/data', 'C:\\PROGRA~1\\jobs', '/mnt/c$/jobs', '/srv/my%20app%20jobs'])('is not seen in %s', (path) => {
-    expect(() => checkExpanded('dir', path)).not.toThrow();
-  });
+  it.each(['data~', './~/data', 'C:\\PROGRA~1\\jobs', '/mnt/c$/jobs', '/srv/my%20app%20jobs', '/srv/M%C3%BCller%20AG'])(
+    'is not seen in %s',
+    (path) => {
+      expect(() => checkExpanded('dir', path)).not.toThrow();
+    },
+  );
 
   it('is rejected by everything that would create it', async () => {
     expect(() => new WalStorageAdapter({ dir: '~/jobs' })).toThrow('not expanded');
@@ -59,3 +62,7 @@ it.each(['sslMode=require', 'ssl-mode=verify-full', 'sslmod=require', 'tls=true'
     expect(() => checkPostgresUrl(`postgres://db/jobs?${query}&sslmode=require`)).not.toThrow();
   },
 );
+
+it.each(['tls=false', 'sslMode=disable', 'ssl-mode=DISABLED'])('accepts %s, which asks PostgreSQL for no TLS', (query) => {
+  expect(() => checkPostgresUrl(`postgres://db/jobs?${query}`)).not.toThrow();
+});

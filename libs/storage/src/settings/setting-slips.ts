@@ -5,8 +5,11 @@ import { InvalidArgumentError, rephrased } from '../contract/errors.js';
 
 /** Matches `${NAME}`, the `$(NAME)` of Kubernetes, and `$NAME` as a whole part of a URL. */
 const VARIABLE = /\$(\{[^}]{1,200}\}|\(\w+\))|(^|[:/@])\$[A-Z_]\w*($|[:/@])/;
-/** Matches a path up to the end of its last part that a shell would expand: a leading `~`, `$NAME`, `${NAME}`, `$(NAME)` or `%NAME%`. */
-const UNEXPANDED_PATH = /^(?:.*(?:\$[{(]?[A-Za-z_]|%[A-Za-z_][\w()]+%)|~)[^/\\]*/s;
+/**
+ * Matches a path up to the end of its last part that a shell would expand: a leading `~`, `$NAME`, `${NAME}`, `$(NAME)` or `%NAME%`. It does
+ * not match percent-encoding, such as `%C3%BC`.
+ */
+const UNEXPANDED_PATH = /^(?:.*(?:\$[{(]?[A-Za-z_]|%[A-Za-z_][\w()]+%(?![\dA-F]{2}))|~)[^/\\]*/s;
 
 /** Throws `invalid_argument` for a path that no shell has expanded. An existing directory is accepted, because it may hold jobs. */
 export function checkExpanded(field: string, path: string): void {

@@ -105,10 +105,11 @@ export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOp
 
 /** Throws `invalid_argument` unless this is a PostgreSQL URL. The message never includes the URL, which may contain a password. */
 export function checkPostgresUrl(url: string): string {
-  const names = [...urlParameters(parseUrl(url, checkUrlForm)).keys()];
+  const parameters = urlParameters(parseUrl(url, checkUrlForm));
   // The driver ignores these spellings, and would send the jobs in plain text.
-  const misspelled = names.find((name) => /^(ssl[-_]?mode?|ssl|tls)$/i.test(name));
-  if (misspelled === undefined || names.includes('sslmode') || names.includes('ssl')) return url;
+  const [misspelled] =
+    [...parameters].find(([name, value]) => /^(ssl[-_]?mode?|ssl|tls)$/i.test(name) && !/^(disabled?|false|off|0)$/i.test(value)) ?? [];
+  if (misspelled === undefined || parameters.has('sslmode') || parameters.has('ssl')) return url;
   throw new InvalidArgumentError(
     'postgresUrl',
     `has the parameter ${misspelled}, which does not turn TLS on. Write sslmode, as in sslmode=verify-full`,
