@@ -4,7 +4,7 @@ import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, Workf
 import { failureText } from '../handler/failure-text.js';
 import type { JobContext } from '../handler/job-context.js';
 import type { Eventual } from '../handler/observable.js';
-import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../handler/step-options.js';
+import { checkInteger, MAX_WAIT_MS, namesWithValues, type StepOptions } from '../handler/step-options.js';
 import { parsePayload, type Job } from '../job/job.js';
 import { rejectTimestamp } from '../mistakes/timestamps.js';
 import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from './context-port.js';
@@ -93,7 +93,8 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     const previous = this.#lastSave;
     const saving = this.#scheduler.track(async () => {
       await previous;
-      for (const name in options) if (name !== 'transaction') throw invalidArgument(name, 'is not an option of ctx.save');
+      const unknown = namesWithValues(options ?? {}).find((name) => name !== 'transaction');
+      if (unknown !== undefined) throw invalidArgument(unknown, 'is not an option of ctx.save');
       await this.#history.commit();
       await this.#log.save('cursor', CURSOR, cursor, options?.transaction);
       this.#isCursorInDoubt = options?.transaction !== undefined;

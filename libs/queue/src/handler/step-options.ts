@@ -32,7 +32,7 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 export function checkStepOptions({ maxAttempts, timeoutMs, backoff, ...others }: StepOptions, prefix = ''): string[] {
   checkInteger(`${prefix}maxAttempts`, maxAttempts, 1, MAX_ATTEMPTS);
   checkInteger(`${prefix}timeoutMs`, timeoutMs, 0, MAX_TIMEOUT_MS);
-  return [...Object.keys(others), ...(backoff === undefined ? [] : checkBackoff(`${prefix}backoff`, backoff))];
+  return [...namesWithValues(others), ...(backoff === undefined ? [] : checkBackoff(`${prefix}backoff`, backoff))];
 }
 
 /** Throws `invalid_argument` if a delay of the backoff is a timestamp. */
@@ -59,7 +59,12 @@ function checkBackoff(field: string, backoff: BackoffOptions): string[] {
   if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) {
     throw invalidArgument(`${field}.jitter`, `must be a number from 0 to 1, not ${shown(jitter)}`);
   }
-  return Object.keys(others).map((name) => `backoff.${name}`);
+  return namesWithValues(others).map((name) => `backoff.${name}`);
+}
+
+/** An option that is undefined counts as omitted. */
+export function namesWithValues(options: object): string[] {
+  return Object.entries(options).flatMap(([name, value]) => (value === undefined ? [] : name));
 }
 
 export function checkInteger(field: string, value: number | undefined, min: number, max: number): void {

@@ -99,6 +99,14 @@ describe('a durable handler', () => {
       expect(listed).toContainEqual({ name: names[3], kind: 'step', state: null, value: '\u0000\n', error: null });
     });
 
+    it('ignores an unknown option that is undefined, like every other call', async () => {
+      const id = await run(async (ctx) => {
+        await ctx.save(1, { ttlMs: undefined } as never);
+        return ctx.step('a', () => ctx.attempt, { retries: undefined, backoff: { type: undefined } } as never);
+      });
+      expect(await resultOf(id)).toBe(1);
+    });
+
     it('resumes from the last cursor', async () => {
       const starts: unknown[] = [];
       const id = await run(async (ctx) => {
