@@ -422,7 +422,7 @@ export class QueueService {
    * descendants of such a job are cancelled in any state. It cannot be combined with `dead`.
    */
   async cancel(id: string, options?: { children?: boolean; force?: boolean; dead?: boolean; states?: readonly JobState[] }): Promise<Job> {
-    checkOptionNames('cancel', options, ['children', 'force', 'dead', 'states']);
+    if (typeof options !== 'number') checkOptionNames('cancel', options, ['children', 'force', 'dead', 'states']);
     const children = checkFlag('children', options?.children ?? false);
     if (checkFlag('dead', options?.dead)) requireCapability(this.storage.capabilities, 'cancelsDead', 'dead');
     const states = checkStates(options?.states);
@@ -514,15 +514,13 @@ export class QueueService {
     return this.#jobs.optionsOf({ type }).expireAfterMs;
   }
 
+  /** @internal Also resolves with false if the job is not in one of the states, which the storage checks atomically. */
+  delete(id: string, options: { states: readonly JobState[] | undefined }): Promise<boolean>;
   /** Deletes a job that is not running, which frees its id and keys. Resolves with false if it does not exist. Rejects with `not_finished`. */
   delete(id: string): Promise<boolean>;
-  async delete(id: string, extra?: unknown): Promise<boolean> {
-    rejectOptions('delete', extra);
-    return this.deleteInStates(id, undefined);
-  }
-
-  /** @internal Also resolves with false if the job is not in one of the states, which the storage checks atomically. */
-  async deleteInStates(id: string, states: readonly JobState[] | undefined): Promise<boolean> {
+  async delete(id: string, options?: { states: readonly JobState[] | undefined }): Promise<boolean> {
+    if (typeof options === 'object') checkOptionNames('delete', options, ['states']);
+    const states = options?.states;
     this.#waits.forget(id);
     const isDeleted = await this.storage.deleteJob(id, { states });
     if (isDeleted || states === undefined) await this.#cancelledRuns.remove(id);

@@ -143,7 +143,7 @@ export class JobActionsController {
     const seen = readQuery(JobConditionsQueryDto, http);
     await assertAsSeen(this.queue, id, seen);
     const job = await this.queue.getWithPlaceholders(id);
-    if (job === null || !(await this.queue.deleteInStates(id, statesOf(seen)))) {
+    if (job === null || !(await this.queue.delete(id, { states: statesOf(seen) }))) {
       // The storage also declines if the job has just left the states.
       await assertAsSeen(this.queue, id, seen);
       throw new OrchdError('not_found', `there is no job ${id}`);

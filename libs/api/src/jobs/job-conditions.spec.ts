@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { StorageAdapter } from '@orchd/storage';
+import { QueueService } from '@orchd/queue';
+import { OrchdError, StorageAdapter } from '@orchd/storage';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 
 let api: TestApi;
@@ -11,6 +12,14 @@ beforeAll(async () => {
 afterAll(() => api.app.close());
 
 const enqueue = (id: string) => storage.enqueue([{ id, queue: 'idle', type: 't', payload: 'null' }]);
+
+it.each(['', '?state=ready'])("deletes through an application's override of QueueService.delete: %s", async (query) => {
+  const id = `kept-${query.length}`;
+  await enqueue(id);
+  jest.spyOn(api.app.get(QueueService), 'delete').mockRejectedValueOnce(new OrchdError('conflict', 'this job must be kept'));
+  expect(await api.call('POST', `/jobs/${id}/delete${query}`, as('operate'))).toMatchObject({ status: 409 });
+  expect(await storage.get(id)).not.toBeNull();
+});
 
 it('does not delete a job that leaves the state after the check', async () => {
   await enqueue('a');

@@ -122,6 +122,7 @@ it('accepts an unknown option without a value, and the index that map passes', a
   const producer = await open({ schedules: null as never });
   await producer.enqueue({ type: 'mail', id: 'a', backoff: { delayMs: undefined } as object }, { delayMs: undefined } as object);
   expect(await Promise.all(['a'].map(producer.get.bind(producer)))).toMatchObject([{ id: 'a' }]);
+  expect(await Promise.all(['a'].map(producer.cancel.bind(producer) as (id: string) => unknown))).toMatchObject([{ state: 'cancelled' }]);
 });
 
 it('rejects a transaction in every change that cannot join it', async () => {
