@@ -410,3 +410,12 @@ it.each([
   server.close();
   expect(sent).toEqual([expected, expected, expected]);
 });
+
+it('lists the largest group first in JSON, even if another is paused', async () => {
+  const service = await orchd.start({ flags: ['--role', 'api'] });
+  const jobs = ['large', 'large', 'large', 'small', 'small'].map((key) => ({ type: 'mail', group: { key, limit: 1 } }));
+  await service.post('/jobs/batch', { jobs });
+  await service.post('/queues/default/groups/pause?key=small');
+  const { stdout } = await orchd.command(service, 'groups', 'list', 'default', '--limit', '1', '--json');
+  expect(JSON.parse(stdout)).toMatchObject({ groups: [{ key: 'large' }] });
+});
