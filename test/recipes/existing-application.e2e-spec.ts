@@ -221,6 +221,17 @@ describe.each(['Express', 'Fastify'])('an existing application on %s', (platform
     expect((await call('GET', '/jobs?type=mail')).body.jobs).toMatchObject([{ id: 'a' }]);
   });
 
+  it('serves a GET to which middleware has added a body', async () => {
+    const addUser = (request: { body?: unknown }, _response: unknown, next: () => void): void => {
+      request.body = { userId: 1 };
+      next();
+    };
+    const configure = (app: INestApplication): unknown =>
+      platform === 'Express' ? app.use(addUser) : (app.getHttpAdapter() as FastifyAdapter).getInstance().addHook('preHandler', addUser);
+    const { call } = await start(platform, { configure });
+    expect(await call('GET', '/jobs/a')).toMatchObject({ status: 200, body: { id: 'a' } });
+  });
+
   it('rejects a renamed body, and a parameter that the client has misspelled', async () => {
     const { call } = await start(platform);
     expect((await call('POST', '/jobs', '{"type":"invoice","delay_ms":1000}')).status).toBe(400);

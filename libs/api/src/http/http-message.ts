@@ -30,6 +30,11 @@ export function isRead({ method }: HttpRequest): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
+/** Whether the headers announce a body. */
+export function sendsBody({ headers }: HttpRequest): boolean {
+  return Number(headers['content-length'] ?? 0) > 0 || headers['transfer-encoding'] !== undefined;
+}
+
 export function sendsJson({ headers }: HttpRequest): boolean {
   return /^application\/json\s*(;|$)/i.test(headers['content-type'] ?? '');
 }

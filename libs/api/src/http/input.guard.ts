@@ -1,5 +1,5 @@
 import { Injectable, Logger, type CanActivate, type ExecutionContext } from '@nestjs/common';
-import { isRead, sendsJson, type HttpReply, type HttpRequest } from './http-message.js';
+import { isRead, sendsBody, sendsJson, type HttpReply, type HttpRequest } from './http-message.js';
 import { invalidField, invalidFields, type FieldProblems } from './http-problem.js';
 import { operationOf, type OperationOptions } from './operation.js';
 import { undoRenaming } from './renamed-query.js';
@@ -94,6 +94,8 @@ function undeclaredInput({ query, anyQuery, body, anyBody }: OperationOptions, r
     if (!declares(query, name)) add(name, declares(body, name) ? 'belongs in the request body' : null);
   }
   if (body !== undefined || anyBody) return problems;
+  // Middleware can give every request a body, such as the ID of its user.
+  if (isRead(request) && !sendsBody(request)) return problems;
   const sent = request.body ?? {};
   if (isJsonObject(sent)) for (const name of Object.keys(sent)) add(name, declares(query, name) ? 'belongs in the query string' : null);
   else if (Array.isArray(sent) ? sent.length > 0 : sent !== '') add('body', NO_BODY);

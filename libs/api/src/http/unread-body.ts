@@ -1,4 +1,4 @@
-import { nodeRequest, type HttpRequest } from './http-message.js';
+import { nodeRequest, sendsBody, type HttpRequest } from './http-message.js';
 import { isJsonObject } from '../validation/check.js';
 
 const MAX_LENGTH = 64;
@@ -8,11 +8,10 @@ const MAX_LENGTH = 64;
  * empty, so this consumes it. Returns null if the text is long, or if middleware has consumed it without parsing it.
  */
 export async function unreadBody(request: HttpRequest): Promise<string | null> {
+  if (!sendsBody(request)) return '';
   const { headers, body } = request;
   const stream = nodeRequest(request);
-  const length = Number(headers['content-length'] ?? 0);
-  if (length === 0 && headers['transfer-encoding'] === undefined) return '';
-  if (stream.readableEnded) return body === undefined && length > 0 ? null : '';
+  if (stream.readableEnded) return body === undefined && Number(headers['content-length']) > 0 ? null : '';
   // On Express 4, a parser for another content type leaves an empty object.
   if (body !== undefined && !(isJsonObject(body) && Object.keys(body).length === 0)) return '';
   let text = '';
