@@ -2,6 +2,7 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { createQueue } from 'orchd';
 import { Certificates } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
 import { JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
@@ -50,6 +51,32 @@ describe('a job of type http', () => {
     const job = await run(service, { method: 'POST', url: server.url, headers: { Authorization: 'me' }, body: { a: 1 } });
     expect(job).toMatchObject({ attempts: 1, result: { status: 201, body: 'thanks' } });
     expect(server.seen).toEqual(Array(2).fill({ method: 'POST', authorization: 'me', body: '{"a":1}' }));
+  });
+
+  it.each([
+    ['a header', { url: 'https://example.org/', headers: { 'X-Shop': 'a-credential' } }],
+    ['the URL', { url: 'https://example.org/?api_key=a-credential' }],
+    ['the body', { url: 'https://example.org/', body: { password: 'a-credential' } }],
+  ])('is not copied with a mask in %s', async (_, payload) => {
+    const [admin, producer] = ['a-token-with-every-scope', 'the-token-of-a-producer'];
+    const service = await orchd.shared('--role', 'api', '--api-token', `${admin},producer:read+enqueue:${producer}`);
+    const connect = (remoteToken: string) =>
+      createQueue({ storage: 'remote', remoteUrl: service.url, remoteToken, remoteHandlers: [{ type: 'http' }] });
+    const [operator, reader] = [await connect(admin), await connect(producer)];
+    try {
+      const { id } = await operator.enqueue({ type: 'http', payload });
+      await operator.cancel(id);
+      await operator.schedules.put('nightly', { type: 'http', cron: '0 0 1 1 *', payload });
+      await expect(reader.startOver(id)).rejects.toMatchObject({ code: 'forbidden' });
+      await expect(reader.schedules.run('nightly')).rejects.toMatchObject({ code: 'forbidden' });
+      const headers = { authorization: `Bearer ${producer}`, 'content-type': 'application/json' };
+      const body = JSON.stringify({ type: 'http', payload: (await reader.get(id))!.payload });
+      const copy = await fetch(`${service.url}/jobs`, { method: 'POST', headers, body });
+      expect(await copy.json()).toMatchObject({ statusCode: 400, message: expect.stringContaining('[secret]') as unknown });
+      await reader.enqueue({ type: 'http', payload: { url: 'https://example.org/', body: { text: 'the response was 403: [secret]' } } });
+    } finally {
+      await Promise.all([operator.close(), reader.close()]);
+    }
   });
 
   it('masks the value of any header that a failed response repeats', async () => {

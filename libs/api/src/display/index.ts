@@ -24,7 +24,18 @@ export {
 } from './job-wording.js';
 export { findJsonLoss } from './json-loss.js';
 export { keysText } from './key-wording.js';
-export { escapeControls, headerSecrets, maskEntry, maskerFor, maskJob, maskMeta, maskSearch, maskText } from './masking.js';
+export {
+  escapeControls,
+  headerSecrets,
+  holdsMask,
+  MASK_PROBLEM,
+  maskEntry,
+  maskerFor,
+  maskJob,
+  maskMeta,
+  maskSearch,
+  maskText,
+} from './masking.js';
 export { findRoundedInteger } from './rounded-integer.js';
 export { timelineScale, type TimelineSpan } from './timeline-scale.js';
 export { childLabel, entryText, stepSummary } from './timeline-wording.js';

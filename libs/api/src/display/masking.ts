@@ -46,6 +46,22 @@ export function maskMeta(meta: Readonly<Record<string, string>>): Record<string,
   return maskValue(meta) as Record<string, string>;
 }
 
+/**
+ * Whether the payload of an `http` job was copied from a masked view, and would send the mask in place of a credential. Except in the URL, a
+ * mask inside a longer string does not count, because a message can quote a masked error.
+ */
+export function holdsMask(payload: unknown): boolean {
+  const { url } = (payload ?? {}) as { url?: unknown };
+  let isMasked = typeof url === 'string' && url.includes(MASK);
+  mapLeaves(payload, (text) => {
+    isMasked ||= text === MASK;
+    return text;
+  });
+  return isMasked;
+}
+
+export const MASK_PROBLEM = `has ${MASK} in place of a credential. Copying an http job or schedule requires the scope 'operate'`;
+
 /** Masks an entry of `meta` that is written as `name:value`. A backslash escapes a colon in the name. */
 export function maskEntry(entry: string): string {
   const name = /^(.*?)(?<!\\):/s.exec(entry)?.[1];

@@ -15,7 +15,7 @@ import { HttpProblem } from '../http/http-problem.js';
 import { Redaction } from '../access/redaction.js';
 import { HeldJobs } from './held-jobs.js';
 import { StreamAudit } from './stream-audit.js';
-import { StreamMask } from './stream-mask.js';
+import { assertUnmasked, StreamMask } from './stream-mask.js';
 import { scopesOfAckBroadcast, scopesOfCall, type Allowed } from './stream-scopes.js';
 
 /** A handler that asks for a longer pause of its queue or its group runs again after this long, and can then ask again. */
@@ -75,6 +75,7 @@ export class StorageStream {
       requireScope(caller, name, scopes);
       if (name === 'ack') requireScope(caller, 'broadcast', scopesOfAckBroadcast(args));
       if (name === 'onBroadcast' && mask) args[1] = (text: string) => mask.broadcast(args[0], text);
+      if (name === 'enqueue' && mask) assertUnmasked(args[0]);
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
       if (name === 'release' && !isOperator) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
       if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {

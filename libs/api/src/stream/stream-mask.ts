@@ -1,8 +1,10 @@
 import { maskUserData } from '@orchd/queue/internal';
+import { OrchdError } from '@orchd/storage/core';
 import type { JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
 import type { CallName } from '@orchd/storage/internal';
 import type { PayloadHolder } from '../access/http-credentials.js';
 import type { Redaction, ValueKind } from '../access/redaction.js';
+import { holdsMask, MASK_PROBLEM } from '../display/index.js';
 import type { HttpRequest } from '../http/http-message.js';
 
 /** The notice of a done job can end with its result. */
@@ -99,6 +101,12 @@ export class StreamMask {
   #hides(kind: ValueKind): boolean {
     return this.redaction.appliesTo(this.request, kind);
   }
+}
+
+/** A client that starts a job over or runs a schedule enqueues the payload that it has read. The jobs have not been validated yet. */
+export function assertUnmasked(jobs: unknown): void {
+  const isCopy = (job?: Partial<JobRecord>): boolean => job?.type === 'http' && holdsMask(parsed(job.payload ?? ''));
+  if (Array.isArray(jobs) && jobs.some(isCopy)) throw new OrchdError('forbidden', `enqueue: the payload ${MASK_PROBLEM}`);
 }
 
 function parsed(text: string): unknown {

@@ -1,5 +1,6 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import type { Check } from '@orchd/api';
+import { holdsMask, MASK_PROBLEM } from '@orchd/api/display';
 import type { HttpHost } from '../../config/settings.js';
 import { VERSION } from '../../config/version.js';
 import type { OutboundRequest } from './outbound-request.js';
@@ -31,6 +32,7 @@ const OWN_HEADERS = /^(host|connection|content-length|transfer-encoding|upgrade|
 export const checkHttpPayload: Check = (payload, problems, path) => {
   const read = readHttpPayload(payload);
   if ('problem' in read) problems.set([path, read.field].filter(Boolean).join('.'), read.problem);
+  else if (holdsMask(payload)) problems.set(path, MASK_PROBLEM);
 };
 
 /** Explains why the jobs of a schedule would die in this process. The schedule is accepted, because the setting may be about to change. */
