@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { JobState, StorageSettings } from '@orchd/storage';
 import { setImmediate } from 'node:timers/promises';
-import { createQueue, type CreateQueueOptions, type Queue } from '../../libs/queue/src/standalone/index.js';
+import { createQueue, type CreateQueueOptions, type Queue, type WorkflowContext } from '../../libs/queue/src/standalone/index.js';
 import type { BulkAction, BulkOptions } from '../../libs/queue/src/management/bulk-types.js';
 import { describeQueues } from '../harness/every-storage.js';
 import { byTier, eventually, ServiceFixture } from '../harness/index.js';
@@ -214,6 +214,18 @@ describeQueues(orchd, (place, kind) => {
   describe.each([0, ...byTier({ short, full: [10_000, 300_000] })])('with payloads of %i bytes, an action', (bytes) =>
     itKeepsTheLedger(place, 'x'.repeat(bytes)),
   );
+
+  it("a bulk action selects a job by its step's error, which is only in the log", async () => {
+    const order = (_: unknown, ctx: WorkflowContext) =>
+      ctx.step('charge', () => Promise.reject(new Error('declined')), { maxAttempts: 2, backoff: { delayMs: HOUR_MS } });
+    const queue = await open({ ...(await place()), handlers: { order } });
+    const [{ id }] = [await queue.enqueue({ type: 'order' }), await queue.enqueue({ type: 'order', delayMs: HOUR_MS })];
+    await eventually('a retry', async () => (await queue.get(id))?.state === 'delayed');
+    for (const filter of [{ error: '…declined' }, { text: 'charge' }, { retrying: true }])
+      expect(await queue.bulk('cancel', filter, { dryRun: true })).toMatchObject({ count: 1 });
+    expect(await queue.bulk('cancel', { exceptErrors: ['…declined'] })).toMatchObject({ count: 1 });
+    expect(await queue.get(id)).toMatchObject({ state: 'delayed' });
+  });
 
   it.each(['cancel', 'delete'] as const)('a bulk %s starts no job of a blocked group between its steps', async (action) => {
     const { queue, started, block } = await openWithGroups(await place());
