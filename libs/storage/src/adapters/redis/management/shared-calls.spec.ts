@@ -6,6 +6,8 @@ import { describeRedis } from '../redis-server.fixture.js';
 
 // With these settings, the adapter does not split a batch in two.
 const SYNCED = ['--appendonly', 'yes', '--appendfsync', 'always'];
+// One command of these tests syncs up to 30 MB to disk, which can exceed the default timeout on a busy machine.
+const PATIENT = { commandTimeoutMs: 3_600_000 };
 
 describeRedis('concurrent calls on Redis', () => {
   const redis = useRedis('file', ...SYNCED);
@@ -14,7 +16,7 @@ describeRedis('concurrent calls on Redis', () => {
   beforeEach(async () => {
     // Neither an index repair nor a timer may add commands.
     await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
-    ({ adapter } = await redis.space.opened({ clock: new ManualClock() }));
+    ({ adapter } = await redis.space.opened({ ...PATIENT, clock: new ManualClock() }));
     // A call is repeated, and loses its position, if Redis does not have its script yet.
     await Promise.all([adapter.get('missing'), adapter.deleteJob('missing'), adapter.counts()]);
   });
@@ -54,7 +56,7 @@ describeRedis('concurrent calls on Redis', () => {
 
   it('repeat their reads after a lost connection', async () => {
     const ids = await fill(5);
-    const { adapter: reader, wire } = await redis.space.opened({ outageWaitMs: 60_000 });
+    const { adapter: reader, wire } = await redis.space.opened({ ...PATIENT, outageWaitMs: 60_000 });
     const reads = Promise.all(ids.map((id) => reader.get(id)));
     wire.cut();
     wire.heal();
