@@ -60,9 +60,10 @@ function resembles(name: string, setting: string): boolean {
 /** Counts the edits between two names, and stops above `limit`. Unlike in the Levenshtein distance, a swap of two letters is one edit. */
 function edits(a: string, b: string, limit: number = MAX_EDITS): number {
   if (a === b) return 0;
-  if (a[0] === b[0]) return edits(a.slice(1), b.slice(1), limit);
+  const [[a0, a1], [b0, b1]] = [a, b];
+  if (a0 === b0) return edits(a.slice(1), b.slice(1), limit);
   if (limit === 0) return 1;
   const rest = (inA: number, inB: number): number => edits(a.slice(inA), b.slice(inB), limit - 1);
-  const isSwap = a[0] === b[1] && a[1] === b[0];
+  const isSwap = a0 === b1 && a1 === b0;
   return 1 + Math.min(rest(1, 0), rest(0, 1), isSwap ? rest(2, 2) : rest(1, 1));
 }
