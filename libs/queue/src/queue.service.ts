@@ -223,7 +223,7 @@ export class QueueService {
    */
   enqueueAndWait<P, T extends string = string, C extends string = string>(
     request: JobRequestOf<T, P, C>,
-    options: { timeoutMs?: number; signal?: AbortSignal } = {},
+    options: number | { timeoutMs?: number; signal?: AbortSignal } = {},
   ): Promise<ResultOf<T>> {
     return this.#results.enqueueAndWait(request, options) as Promise<ResultOf<T>>;
   }
@@ -276,10 +276,12 @@ export class QueueService {
    * It also resolves after `timeoutMs` (30,000 by default), when `signal` fires and when the application shuts down. The job may then be
    * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload. The wait
    * continues through an outage of the storage, and rejects with the storage's error only if it stops without ever having read the job.
+   *
+   * @param options A number is short for `{ timeoutMs }`, as it is in {@link result} and {@link enqueueAndWait}.
    */
   waitFor<P = unknown, R = unknown>(
     id: string,
-    options: { timeoutMs?: number; signal?: AbortSignal } & TypeOption<P, R> = {},
+    options: number | ({ timeoutMs?: number; signal?: AbortSignal } & TypeOption<P, R>) = {},
   ): Promise<Job<P, R> | null> {
     return this.#results.waitFor(id, options) as Promise<Job<P, R> | null>;
   }
@@ -302,8 +304,8 @@ export class QueueService {
    * @param options.type the type that the job must have. The result then has the type that `JobTypes` declares for it.
    */
   result<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<ResultOf<T>>;
-  result<R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<R>;
-  result(id: string, options: { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
+  result<R = unknown>(id: string, options?: number | { timeoutMs?: number; signal?: AbortSignal }): Promise<R>;
+  result(id: string, options: number | { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
     return this.#results.result(id, options);
   }
 

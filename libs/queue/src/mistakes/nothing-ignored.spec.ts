@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { RateLimited } from '../handler/thrown-outcomes.js';
@@ -9,6 +10,8 @@ import { QueueService } from '../queue.service.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { OrchdTesting } from '../testing/orchd-testing.js';
 import { OrchdTestingModule } from '../testing/orchd-testing.module.js';
+import { JobWaits } from '../waiting/job-waits.js';
+import { ResultTimeoutError } from '../waiting/results.js';
 import { until } from '../worker-pool/pool.fixture.js';
 
 @JobHandler('file.import', { maxAttempts: 2 })
@@ -74,8 +77,9 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['step', (q) => q.previewRetry('a', { step: 'charge' } as never)],
   ['step', (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
   ['timeout', (q) => q.waitFor('a', { timeout: 5 } as never)],
-  ['options', (q) => q.result('a', 5000 as never)],
-  ['options', (q) => q.enqueueAndWait({ type: 'mail' }, 5000 as never)],
+  ['options', (q) => q.result('a', '5s' as never)],
+  ['options', (q) => q.enqueueAndWait({ type: 'mail' }, '5s' as never)],
+  ['timeoutMs', (q) => q.enqueueAndWait({ type: 'mail' }, Date.now())],
   ['options', (q) => q.pause('default', 5000 as never)],
   ['options', (q) => q.pauseGroup('default', 'acme', 5000 as never)],
   ['period', (q) => q.fleet.activity('default', { period: 'day' } as never)],
@@ -92,6 +96,22 @@ it.each<[string, (queue: Queue) => Promise<unknown>]>([
   const before = await state();
   await expect(call(producer)).rejects.toMatchObject({ code: 'invalid_argument', field });
   expect(await state()).toEqual(before);
+});
+
+it('uses a number in place of the options of a wait as its timeout', async () => {
+  const producer = await open();
+  const request = { type: 'mail', delayMs: 3_600_000 };
+  const { id } = await producer.enqueue(request);
+  const forJob = jest.spyOn(JobWaits.prototype, 'forJob');
+  const forResult = jest.spyOn(JobWaits.prototype, 'forResult');
+  const forRequest = jest.spyOn(JobWaits.prototype, 'forRequest');
+
+  expect(await producer.waitFor(id, 5)).toMatchObject({ state: 'delayed' });
+  await expect(producer.result(id, 6)).rejects.toBeInstanceOf(ResultTimeoutError);
+  await expect(producer.enqueueAndWait(request, 7)).rejects.toBeInstanceOf(ResultTimeoutError);
+
+  expect([forJob, forResult, forRequest].map(({ mock }) => mock.calls[0]![1])).toEqual([5, 6, 7]);
+  jest.restoreAllMocks();
 });
 
 it.each<[string, (queue: Queue) => unknown]>([

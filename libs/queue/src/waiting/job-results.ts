@@ -31,7 +31,8 @@ interface ResultsHost {
 export class JobResults {
   constructor(private readonly host: ResultsHost) {}
 
-  async enqueueAndWait(request: JobRequest, options: WaitOptions): Promise<unknown> {
+  async enqueueAndWait(request: JobRequest, given: WaitOptions | number): Promise<unknown> {
+    const options: WaitOptions = asOptions(given);
     const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: isDuration(), signal: is.anything });
     signal?.throwIfAborted();
     const marked: MarkedRequest = {
@@ -44,14 +45,15 @@ export class JobResults {
     return resultOfRequest(end, signal, this.host.isDraining(), () => this.host.jobs.create(request, request));
   }
 
-  async waitFor(id: string, options: WaitOptions & { type?: string }): Promise<Job | null> {
+  async waitFor(id: string, given: WaitOptions | number): Promise<Job | null> {
+    const options = asOptions(given);
     checkOptionNames('waitFor', options, WAIT_OPTIONS);
     return checkedType(await this.host.waits.forJob(id, timeoutOf(options), options.signal), options.type);
   }
 
-  async result(id: string, given: WaitOptions & { type?: string }): Promise<unknown> {
-    checkOptionNames('result', given, WAIT_OPTIONS);
-    const { type, ...options } = given;
+  async result(id: string, given: WaitOptions | number): Promise<unknown> {
+    checkOptionNames('result', asOptions(given), WAIT_OPTIONS);
+    const { type, ...options } = asOptions(given);
     // A notice does not include the job's type.
     const waiting = type === undefined ? this.host.waits.forResult(id, timeoutOf(options), options.signal) : this.host.waitFor(id, options);
     const job = await waiting.catch((error: unknown) => {
@@ -61,6 +63,10 @@ export class JobResults {
     if (job !== null && !('state' in job)) return job.result;
     return resultOf(id, checkedType(job, type), options.signal, this.host.isDraining());
   }
+}
+
+function asOptions(given: WaitOptions | number): WaitOptions & { type?: string } {
+  return typeof given === 'number' ? { timeoutMs: given } : given;
 }
 
 function timeoutOf({ timeoutMs }: WaitOptions): number {
