@@ -325,8 +325,9 @@ describe('createHandler, called directly', () => {
     await host.evaluate(
       `queue.enqueueMany(['one', 'two'].map((id) => ({ id, type: 'double', payload: { amount: 1 }, delayMs: 3_600_000 })))`,
     );
-    await host.evaluate(`void (queue.cancel = (id, options) =>
-      id === 'two' ? Promise.reject(new Error('the disk is gone')) : Object.getPrototypeOf(queue).cancel.call(queue, id, options))`);
+    await host.evaluate(`((storage, cancel = storage.cancel.bind(storage)) => {
+      storage.cancel = (id, options) => (id === 'two' ? Promise.reject(new Error('the disk is gone')) : cancel(id, options));
+    })(queue.internals.storage)`);
     const step = await host.call('POST', '/bulk/cancel?type=double', 'operate');
     expect(step).toMatchObject({ status: 200, body: { ids: ['one'], error: expect.stringContaining('the disk is gone') } });
   });
