@@ -16,8 +16,7 @@ range of the middle half of the ratios. If that range includes 1, the ratio is i
 The machine's speed drifts, so do not compare the rates of different rows.
 
 - The warm-up has at least ${warmUpOf('enqueue')} calls or jobs. It has ${warmUpOf('result')} with an awaited result, ${warmUpOf('steps')} with \
-durable steps and ${warmUpOf('count')} with counts. A new process is slower: on Redis, an awaited result rises from about 0.7 to 0.9 of \
-BullMQ's rate over the first few thousand calls.
+durable steps and ${warmUpOf('count')} with counts. A new process is slower for its first few thousand calls.
 - A payload has 230 bytes, and the handlers are empty. Every library has its default settings, with the following exceptions. \
 Batched graphile-worker claims 128 \
 jobs ahead and completes them in batches. Bee-Queue has \`getEvents\`, \`sendEvents\` and \`storeJobs\` turned off, which saves work. \
