@@ -119,6 +119,8 @@ function deadlineVerb({ kind }: TimelineEntryDto): string {
 
 /** The button that stops a wait. Nothing can stop the wait for a worker or a group. */
 export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { access }: PageData, perform: Perform): Content {
+  // The job may have been read just before the wait started. The service would reject an action that is based on that state.
+  if (job.state !== 'delayed') return nothing;
   const run = () => perform(() => actOnOne('run', job));
   if (kind === 'sleep' || kind === 'delayed' || kind === 'step') return actionButton('Run now', run);
   if (kind === 'children') return actionButton('Stop waiting…', run);
