@@ -20,7 +20,8 @@ export abstract class PeriodicService {
   readonly #random: () => number;
   #running: AbortController | null = null;
   #cancelTimer: (() => void) | null = null;
-  #dueMs = 0;
+  /** When the timer of the current tick was due, or that of the next one between ticks. */
+  protected dueMs = 0;
   #tick: Promise<void> | null = null;
   #isHastened = false;
   /** The calls of `tickNow` whose tick has not started yet. */
@@ -84,15 +85,15 @@ export abstract class PeriodicService {
 
   /** Applies a shorter interval to the current wait. A tick that is due sooner keeps its timer, so it still reports how late it is. */
   refreshInterval(): void {
-    if (!this.#running || !this.#cancelTimer || this.#dueMs <= this.clock.monoMs() + this.intervalMs()) return;
+    if (!this.#running || !this.#cancelTimer || this.dueMs <= this.clock.monoMs() + this.intervalMs()) return;
     this.#cancelTimer();
     this.#wait(this.#running.signal);
   }
 
   #wait(signal: AbortSignal): void {
     const interval = this.intervalMs() * (1 + this.jitter * this.#random());
-    this.#dueMs = this.clock.monoMs() + interval;
-    this.#cancelTimer = this.clock.setTimer(interval, () => this.#run(signal, Math.max(0, this.clock.monoMs() - this.#dueMs)));
+    this.dueMs = this.clock.monoMs() + interval;
+    this.#cancelTimer = this.clock.setTimer(interval, () => this.#run(signal, Math.max(0, this.clock.monoMs() - this.dueMs)));
   }
 
   #run(signal: AbortSignal, lateMs: number): void {

@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import { PoolFixture, turns, until, type Entry } from '../pool.fixture.js';
 
 const HB = 200;
@@ -175,6 +176,20 @@ describe('HangMonitor', () => {
     expect(await fixture.record(id)).toMatchObject({ state: 'active', requeues: 0 });
     await pass(HB);
     expect((await fixture.record(id)).requeues).toBe(1);
+  });
+
+  it.each([1, 2, 3])('spares a healthy job if the process is suspended after clock reading %i of a scan (R8)', async (reading) => {
+    await start();
+    const id = await fixture.enqueue('job');
+    const entry = await fixture.entry(1);
+    const monoMs = fixture.clock.monoMs.bind(fixture.clock);
+    let readings = 0;
+    jest.spyOn(fixture.clock, 'monoMs').mockImplementation(() => monoMs() + (++readings > reading ? 5 * HB : 0));
+    await pass(HB / 4);
+    expect(readings).toBeGreaterThanOrEqual(reading);
+    expect(entry.ctx.signal.aborted).toBe(false);
+    entry.resolve();
+    expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, requeues: 0 });
   });
 
   it.each([1, 40])('spares a healthy job if the event loop is blocked while %i handlers are loaded and registered', async (handlers) => {

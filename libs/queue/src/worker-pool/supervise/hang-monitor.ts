@@ -15,6 +15,7 @@ const { checksPerTimeout, maxIntervalMs, longRunMs } = POLICY.monitor;
 export class HangMonitor extends PeriodicService {
   protected readonly name = 'monitor';
   readonly #warnedTypes = new Set<string>();
+  #nextScanMs = Infinity;
 
   constructor(
     private readonly settings: PoolSettings,
@@ -30,8 +31,11 @@ export class HangMonitor extends PeriodicService {
     return Math.min(maxIntervalMs, shortestMs / checksPerTimeout);
   }
 
-  protected tick(_signal: AbortSignal, lateMs: number): void {
+  protected tick(): void {
+    // A scan reads the clock once, because the process can also be suspended just before this reading, or before the next timer is set.
     const nowMs = this.clock.monoMs();
+    const lateMs = nowMs - Math.min(this.dueMs, this.#nextScanMs);
+    this.#nextScanMs = nowMs + this.intervalMs();
     for (const delivery of this.loop.active()) {
       extendGrace(delivery, nowMs, lateMs);
       if (this.settings.healthCheck && delivery.isSilent(nowMs)) this.loop.abandon(delivery, 'hung');
