@@ -5,7 +5,7 @@ import { BroadcastChannel } from 'node:worker_threads';
 const WAIT_MS = 30;
 const RETURN = Symbol('return');
 /** Marks an error as a `DiscardJob`, so that each thread need not load the whole package. */
-const DISCARD = { [Symbol.for('orchd.verdict')]: { verb: 'discard' } };
+const DISCARD = { [Symbol.for('orchd.verdict')]: { verb: 'discard', isDeliberate: true } };
 const INTERRUPTIONS = ['JobSuspended', 'DeliveryEnded', 'OrchdError'];
 
 /** `world(event)` records an event, and resolves with the answer of the outside world. */
