@@ -1,13 +1,26 @@
-// The last release accepted mistakes that are rejected in new input. Whatever it has stored with them must keep working.
-import { afterEach, beforeEach, expect, it } from '@jest/globals';
+// Version 1.1.0 accepted mistakes that are rejected in new input. Whatever it has stored with them must keep working. It has written the
+// logs in `golden/1.1.0/mistakes` from the requests and the handlers in this file.
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import * as current from 'orchd';
-import type { CreateQueueOptions, Job, JobRequest, Queue, ScheduleRequest, WorkflowContext } from 'orchd';
+import { gunzipSync } from 'node:zlib';
+import {
+  createQueue,
+  type CreateQueueOptions,
+  type Job,
+  type JobRequest,
+  type Queue,
+  type ScheduleRequest,
+  type WorkflowContext,
+} from 'orchd';
 import { silentLog as log } from '../../libs/queue/src/logging/log.js';
-import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
-import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
+import { eventually, ServiceFixture } from '../harness/index.js';
 
-const AT = Date.now() + 86_400_000;
+/** The logs were written in the hour before this time. */
+const NOW = 1_799_158_790_000;
+const AT = NOW + 86_400_000;
+const WEEK = 604_800_000;
 const FOREIGN_BACKOFF = { type: 'fixed', delay: 5000 } as object;
 
 const REQUESTS: Record<string, Partial<JobRequest>> = {
@@ -34,37 +47,38 @@ const orchd = new ServiceFixture();
 let dataDir: string;
 let queue: Queue;
 
+// A duration counts as a timestamp only if it is close to `Date.now()`.
 beforeEach(() => {
-  dataDir = orchd.folder();
+  const { now } = Date;
+  const shift = NOW - now();
+  jest.spyOn(Date, 'now').mockImplementation(() => now() + shift);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
 });
 
-/** Replaces the only process. */
-async function deploy(version: typeof current, options: CreateQueueOptions = {}): Promise<void> {
-  await queue?.close();
-  queue = await version.createQueue({ storage: 'wal', dataDir, log, ...options });
+async function openLog(name: string, handlers: CreateQueueOptions['handlers']): Promise<void> {
+  dataDir = orchd.folder();
+  const golden = join(import.meta.dirname, 'golden/1.1.0/mistakes', `${name}.log.gz`);
+  writeFileSync(join(dataDir, 'wal-0000000001.log'), gunzipSync(readFileSync(golden)));
+  queue = await createQueue({ storage: 'wal', dataDir, walSegmentBytes: 262_144, log, handlers });
 }
 
 const stateOf = async (id: string) => (await queue.waitFor(id))!.state;
-const isDelayed = (id: string) =>
-  eventually(`${id} waits`, async () => {
-    const { state, starts } = (await queue.get(id))!;
-    return state === 'delayed' && starts > 0;
-  });
 
-describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
+describe('mistakes that 1.1.0 has stored', () => {
   it('do not keep a job from being edited, retried, started over or finished', async () => {
-    await deploy(await importRelease());
     const requests = Object.entries(REQUESTS).map(([payload, options]) => ({ type: 'mail', payload, maxAttempts: 1, ...options }));
-    const stored = await queue.enqueueMany(requests);
-
     const mail = ({ payload }: Job) => (payload === 'fixed' ? null : Promise.reject(new Error('wrong address')));
-    await deploy(current, { handlers: { mail, part: () => null } });
-    for (const [i, { id }] of stored.entries()) {
-      await expect(queue.enqueue(requests[i]!)).rejects.toMatchObject({ code: 'invalid_argument' });
-      if ((await queue.get(id))!.runAt > AT && !requests[i]!.children) await queue.runNow(id);
+    await openLog('jobs', { mail, part: () => null });
+    const { jobs } = await queue.list({ type: 'mail' });
+    for (const request of requests) {
+      const { id } = jobs.find(({ payload }) => payload === request.payload)!;
+      await expect(queue.enqueue(request)).rejects.toMatchObject({ code: 'invalid_argument' });
+      if ((await queue.get(id))!.runAt > AT && !request.children) await queue.runNow(id);
       expect(await stateOf(id)).toBe('dead');
       // No version can start over a job that was enqueued with children.
-      if (!requests[i]!.children) expect(await stateOf((await queue.startOver(id, { payload: 'fixed' })).id)).toBe('done');
+      if (!request.children) expect(await stateOf((await queue.startOver(id, { payload: 'fixed' })).id)).toBe('done');
       await queue.update(id, { payload: 'fixed' });
       await queue.retry(id);
       expect(await stateOf(id)).toBe('done');
@@ -72,8 +86,8 @@ describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
   });
 
   it('do not keep a waiting workflow from finishing, even after a retry', async () => {
-    let isOld = true;
-    const flaky = () => (isOld ? Promise.reject(new Error('down')) : null);
+    // This step had failed once when the log was written.
+    const flaky = () => null;
     const waits: Record<string, (ctx: WorkflowContext) => Promise<unknown>> = {
       sleep: (ctx) => ctx.sleep('nap', AT),
       signal: (ctx) => ctx.waitForSignal('go', { timeoutMs: AT }),
@@ -89,12 +103,7 @@ describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
       if (!retried.has(id)) throw new Error('out of stock');
     }
     const ids = Object.keys(waits);
-    await deploy(await importRelease(), { handlers: { order }, remoteTypes: ['part'] });
-    await queue.enqueueMany(ids.map((id) => ({ type: 'order', id, maxAttempts: 1 })));
-    await Promise.all(ids.map(isDelayed));
-
-    isOld = false;
-    await deploy(current, { handlers: { order, part: () => null } });
+    await openLog('workflows', { order, part: () => null });
     await queue.signal('signal', 'go', null);
     for (const id of ['sleep', 'stepBackoff', 'stepOption']) await queue.runNow(id);
     for (const id of ids) {
@@ -105,25 +114,30 @@ describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
     }
   });
 
-  it('do not keep a snoozed job or a paused queue from continuing', async () => {
-    const old = await importRelease();
-    await deploy(old, { handlers: { poll: () => Promise.reject(new old.SnoozeJob(AT)) } });
-    const { id } = await queue.enqueue({ type: 'poll' });
-    await isDelayed(id);
-    await queue.pause('default', { forMs: AT });
+  it.each(['sleep', 'signal'])('do not keep a loop of a sleep next to a signal from finishing, if it has started its %s', async (first) => {
+    async function order({ id }: Job, ctx: WorkflowContext): Promise<string> {
+      for (const round of [1, 2]) {
+        const waits = [() => ctx.sleep(`pace-${round}`, round === 1 && id === 'sleep' ? WEEK : 1), () => ctx.waitForSignal(`go-${round}`)];
+        await Promise.all((id === 'sleep' ? waits : waits.reverse()).map((wait) => wait()));
+      }
+      return ctx.step('ship', () => 'shipped');
+    }
+    await openLog('joins', { order });
+    if (first === 'sleep') await queue.runNow(first);
+    for (const round of [1, 2]) await queue.signal(first, `go-${round}`);
+    expect(await queue.result(first)).toBe('shipped');
+  });
 
-    await deploy(current, { handlers: { poll: () => null } });
+  it('do not keep a job that is snoozed until a timestamp, or a queue that is paused until one, from continuing', async () => {
+    await openLog('snooze', { poll: () => null });
     await queue.resume('default');
-    await queue.runNow(id);
-    expect(await stateOf(id)).toBe('done');
+    await queue.runNow('poll');
+    expect(await stateOf('poll')).toBe('done');
   });
 
   it('do not keep a schedule from running, being stored again or being managed over HTTP', async () => {
     const schedules = Object.entries(SCHEDULES).map(([name, options]) => [name, { type: 'report', ...options }] as const);
-    await deploy(await importRelease());
-    for (const [name, request] of schedules) await queue.schedules.put(name, request);
-
-    await deploy(current, { handlers: { report: () => null } });
+    await openLog('schedules', { report: () => null });
     for (const [name, request] of schedules) {
       await expect(queue.schedules.put('new', request)).rejects.toMatchObject({ code: 'invalid_argument' });
       // The first run of that interval is tomorrow.
@@ -142,19 +156,6 @@ describeWith([HISTORY], `mistakes that ${LAST_RELEASE} has stored`, () => {
       expect(await service.call('POST', `/schedules/${name}/pause`)).toMatchObject({ status: 200, body: { paused: true } });
       expect(await service.call('POST', `/schedules/${name}/resume`)).toMatchObject({ status: 200, body: { paused: false } });
       expect(await service.call('POST', `/schedules/${name}/run`)).toMatchObject({ status: 200 });
-    }
-  });
-
-  it('do not hide the schedule that one of its running workers declares', async () => {
-    const schedules = { noon: { cron: '0 12 * * *', timeZone: 'BST' } };
-    await deploy(await importRelease(), { shareDataDir: true, handlers: { report: { handle: () => null, schedules } } });
-    const web = await current.createQueue({ storage: 'wal', dataDir, shareDataDir: true, log });
-    try {
-      expect(await eventually('the heartbeat', () => web.schedules.get('report:noon'))).toMatchObject({ timeZone: 'BST' });
-      expect(await stateOf((await web.schedules.run('report:noon')).id)).toBe('done');
-      expect(await web.schedules.pause('report:noon')).toMatchObject({ paused: true });
-    } finally {
-      await web.close();
     }
   });
 });

@@ -33,6 +33,12 @@ interface Workflow {
   readonly job: Partial<Job>;
 }
 
+/** The payload of a child that records its run for the workflow `of`. */
+interface Part {
+  readonly of: string;
+  readonly name: string;
+}
+
 const done = (result: unknown): Partial<Job> => ({ state: 'done', result });
 const retry = (queue: Queue, id: string) => queue.retry(id);
 const chargeAndShip: Workflow['handle'] = async (ctx, work) => [
@@ -50,6 +56,40 @@ const fallBack: Workflow['handle'] = async (ctx, work) => {
   return [payment, await ctx.step('ship', work.done('ship'))];
 };
 const FALLS_BACK = { handle: fallBack, runs: ['ship'], job: done(['invoice after E_DOWN', 'ship']) };
+
+/** Resolves with the signal's name. */
+const receive = (ctx: WorkflowContext, signal: string, name = signal) => ctx.waitForSignal(name, { signal }).then(() => signal);
+/** Returns an operator's action that sends these signals in order. */
+const send =
+  (...signals: string[]) =>
+  async (queue: Queue, id: string): Promise<void> => {
+    for (const signal of signals) await queue.signal(id, signal);
+  };
+/** Resolves with the result of one child. */
+const part = async (ctx: WorkflowContext, of: string, name: string, delayMs = 0) =>
+  (await ctx.children(name, [{ type: 'part', payload: { of, name }, delayMs }]).results())[0];
+
+/** Races two signals, and acts on the winner in a step whose name differs for each of them. */
+async function decide(ctx: WorkflowContext, work: Work, round = ''): Promise<string> {
+  const winner = await Promise.race(['approve', 'reject'].map((signal) => receive(ctx, signal, signal + round)));
+  return ctx.step(`on-${winner}${round}`, work.done(winner + round));
+}
+
+const decideAndSleep =
+  (ms: number): Workflow['handle'] =>
+  async (ctx, work) => {
+    const decision = await decide(ctx, work);
+    await ctx.sleep('cool-off', ms);
+    return [decision, await ctx.step('file', work.done('file'))];
+  };
+
+/** Joins two waits, of which the first is followed by a step in its own branch. */
+const join =
+  (first: (ctx: WorkflowContext) => Promise<unknown>, second: (ctx: WorkflowContext) => Promise<unknown>): Workflow['handle'] =>
+  async (ctx, work) => {
+    const branch = first(ctx).then(async (value) => [value, await ctx.step('note', work.done('note'))]);
+    return [...(await Promise.all([branch, second(ctx)])).flat(), await ctx.step('ship', work.done('ship'))];
+  };
 
 /** The key is the id and the type of the job. */
 export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
@@ -155,6 +195,87 @@ export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
     runs: ['refund'],
     job: { state: 'cancelled' },
   },
+  'race-open': { since: '2.0.0', handle: decide, after: send('approve'), runs: ['approve'], job: done('approve') },
+  // Version 2.0.0 served the waits in the order of their calls, so it acted on the later signal.
+  'race-won': {
+    since: '2.0.0',
+    handle: decideAndSleep(WEEK),
+    before: send('reject', 'approve'),
+    runs: ['file'],
+    job: done(['approve', 'file']),
+  },
+  // After acting on the winner, version 2.0.0 waited for the loser instead of starting the sleep.
+  'race-loser-waits': {
+    since: '2.0.0',
+    handle: decideAndSleep(1),
+    before: send('approve'),
+    after: send('reject'),
+    runs: ['file'],
+    job: done(['approve', 'file']),
+  },
+  // Both waits of the first round have finished, and the second round has a winner.
+  'race-loop': {
+    since: '2.0.0',
+    handle: async (ctx, work) => [await decide(ctx, work, '-1'), await decide(ctx, work, '-2'), await decide(ctx, work, '-3')],
+    before: send('reject', 'approve', 'approve'),
+    after: send('approve', 'reject'),
+    runs: ['approve-3'],
+    job: done(['approve-1', 'approve-2', 'approve-3']),
+  },
+  'join-signals': {
+    since: '2.0.0',
+    handle: join(
+      (ctx) => receive(ctx, 'legal'),
+      (ctx) => receive(ctx, 'finance'),
+    ),
+    before: send('legal'),
+    after: send('finance'),
+    runs: ['ship'],
+    job: done(['legal', 'note', 'finance', 'ship']),
+  },
+  'join-sleeps': {
+    since: '2.0.0',
+    handle: join(
+      (ctx) => ctx.sleep('first', 4 * WEEK).then(() => 'first'),
+      (ctx) => ctx.sleep('second', WEEK).then(() => 'second'),
+    ),
+    before: (queue, id) => queue.runNow(id),
+    runs: ['ship'],
+    job: done(['first', 'note', 'second', 'ship']),
+  },
+  'join-children': {
+    since: '2.0.0',
+    handle: join(
+      (ctx) => part(ctx, 'join-children', 'early', 4 * WEEK),
+      (ctx) => part(ctx, 'join-children', 'late', WEEK),
+    ),
+    async before(queue, parent) {
+      const { jobs } = await queue.search({ parent });
+      await queue.runNow(jobs.find(({ payload }) => (payload as Part).name === 'early')!.id);
+    },
+    runs: ['late', 'note', 'ship'],
+    job: done(['early', 'note', 'late', 'ship']),
+  },
+  'join-signal-open': {
+    since: '2.0.0',
+    handle: join(
+      (ctx) => part(ctx, 'join-signal-open', 'early'),
+      (ctx) => receive(ctx, 'legal'),
+    ),
+    after: send('legal'),
+    runs: ['ship'],
+    job: done(['early', 'note', 'legal', 'ship']),
+  },
+  'join-child-open': {
+    since: '2.0.0',
+    handle: join(
+      (ctx) => receive(ctx, 'legal'),
+      (ctx) => part(ctx, 'join-child-open', 'late', WEEK),
+    ),
+    before: send('legal'),
+    runs: ['late', 'ship'],
+    job: done(['legal', 'note', 'late', 'ship']),
+  },
 };
 
 export function workflowsOf(release: string): string[] {
@@ -178,6 +299,10 @@ export function workerFor(ids: readonly string[], outage?: AbortSignal) {
   };
   const handlers: CreateQueueOptions['handlers'] = {
     pack: ({ payload }: Job) => (payload === 'broken' ? fail('pack') : workOf('children').done(payload as string)()),
+    part({ payload }: Job) {
+      const { of, name } = payload as Part;
+      return workOf(of).done(name)();
+    },
     ...Object.fromEntries(
       ids.map((id) => {
         const { options, handle, onCancel } = WORKFLOWS[id]!;
