@@ -7,6 +7,7 @@ import { children } from './children.js';
 import { claim } from './claim.js';
 import { cleanUps } from './clean-ups.js';
 import { clocks } from './clocks.js';
+import { combinedWaits } from './combined-waits.js';
 import { dedupe } from './dedupe.js';
 import { delayed } from './delayed.js';
 import { durability } from './durability.js';
@@ -108,6 +109,7 @@ export const chapters: readonly KitChapter[] = [
   refund,
   signals,
   signalWaits,
+  combinedWaits,
   movingComposed,
   composedWalk,
   retention,

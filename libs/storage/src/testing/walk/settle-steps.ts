@@ -1,4 +1,5 @@
-import { LIMITS, type JobError, type Lease, type NackDisposition, type RequeueReason, type StorageAdapter } from '../../contract/index.js';
+import { LIMITS } from '../../contract/index.js';
+import type { JobError, Lease, NackDisposition, RequeueReason, SignalWait, StorageAdapter } from '../../contract/index.js';
 import type { Answer, Model } from '../model.js';
 import { anyDelay, holdDuration, SIGNAL_NAMES } from './requests.js';
 import type { Step, Walk } from './walk.js';
@@ -130,14 +131,20 @@ function holdCall(walk: Walk, lease: Lease): CallParts {
 }
 
 function signalCall(walk: Walk, lease: Lease): CallParts {
-  const [inMs, name] = [anyDelay(walk) || holdDuration(walk), walk.random.pick(SIGNAL_NAMES)];
-  const received = walk.model.find(lease.id)?.signals.filter((signal) => signal.name === name).length ?? 0;
-  const forSignal = { name, seen: walk.random.between(Math.max(0, received - 1), received) };
+  const { random, model, bench } = walk;
+  const waitFor = (name: string): SignalWait => {
+    const received = model.find(lease.id)?.signals.filter((signal) => signal.name === name).length ?? 0;
+    return { name, seen: random.between(Math.max(0, received - 1), received) };
+  };
+  const [inMs, first] = [anyDelay(walk) || holdDuration(walk), waitFor(random.pick(SIGNAL_NAMES))];
+  const combines = (): boolean => bench.capabilities.combinedWaits === true && random.chance(0.4);
+  const forSignal = combines() ? { ...first, others: SIGNAL_NAMES.filter((name) => name !== first.name).map(waitFor) } : first;
+  const forChildren = combines();
   return {
-    line: JSON.stringify([inMs, forSignal]),
+    line: JSON.stringify([inMs, forSignal, forChildren]),
     durable: false,
-    send: (adapter) => adapter.release(lease, { inMs, forSignal }),
-    predict: (model) => model.waitForSignal(lease, forSignal, inMs),
+    send: (adapter) => adapter.release(lease, { inMs, forSignal, forChildren }),
+    predict: (current) => current.waitForSignal(lease, forSignal, inMs, forChildren),
   };
 }
 
