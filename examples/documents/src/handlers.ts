@@ -10,7 +10,7 @@ export interface Services {
 export function jobOptions({ callModel, publish }: Services) {
   return {
     queues: { default: 8, llm: { workers: 32, keepDead: 1000 } },
-    steps: { maxAttempts: 5 },
+    steps: {},
     handlers: [
       readPage.handler(async ({ payload }, ctx) => {
         const response = await callModel(payload.customer, payload.text, ctx.signal);

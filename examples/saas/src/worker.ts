@@ -10,7 +10,7 @@ import { startTracing } from './tracing.js';
 // A mail continues the trace that sent it. Other jobs start their own, so that an import is not one trace with thousands of spans.
 const tracing = traceJobs({ continueTrace: (job) => job.type === deliverMail.type });
 
-@Module({ imports: [AppModule, WorkerPoolModule.forRoot({ workers: 4, steps: { maxAttempts: 5 }, middleware: [tracing] })] })
+@Module({ imports: [AppModule, WorkerPoolModule.forRoot({ workers: 4, steps: {}, middleware: [tracing] })] })
 class WorkerModule {}
 
 startTracing();
