@@ -4,7 +4,25 @@ import { withoutResponses } from '../logging/response-line.js';
 import { createQueue } from '../standalone/create-queue.js';
 import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { reviveError, serializeThrown } from '../worker-pool/sandbox/child-side/protocol.js';
+import type { WorkflowContext } from './durable-context.js';
 import { failureText } from './failure-text.js';
+
+/** Has the members of the `RpcException` and the `WsException` of Nest, whose packages would end up in the service's bundle. */
+class RpcException extends Error {
+  constructor(private readonly error: object) {
+    super();
+    this.initMessage();
+  }
+
+  initMessage(): void {
+    const { message } = this.error as { message?: unknown };
+    this.message = typeof message === 'string' ? message : 'Rpc Exception';
+  }
+
+  getError(): object {
+    return this.error;
+  }
+}
 
 const textOf = (thrown: unknown): string => failureText(thrown, 1000);
 
@@ -91,8 +109,45 @@ it('keeps a response with a cycle, a repeated object and a bigint', () => {
 });
 
 it('keeps the error of an RpcException or a WsException', () => {
-  const thrown = Object.assign(new Error('Rpc Exception'), { initMessage: () => undefined, getError: () => ({ code: 6 }) });
-  expect(textOf(thrown)).toBe('Rpc Exception\nResponse: {"code":6}');
+  expect(textOf(new RpcException({ code: 6 }))).toBe('Rpc Exception\nResponse: {"code":6}');
+});
+
+describe('An exception inside another one', () => {
+  const soldOut = new BadRequestException(['sold_out']);
+  const RESPONSE = '{"message":["sold_out"],"error":"Bad Request","statusCode":400}';
+
+  it.each([
+    [new RpcException(soldOut), 'Bad Request Exception'],
+    [new RpcException(new RpcException(soldOut)), 'Bad Request Exception'],
+    [new HttpException(soldOut, 502), 'HttpException: Bad Request Exception'],
+    [new RpcException(new Error('no seat', { cause: soldOut })), 'no seat'],
+    [new Error('no seat', { cause: new RpcException(soldOut) }), 'no seat: Bad Request Exception'],
+  ])('keeps its reason below the first line of %s, also from a sandbox', (thrown, firstLine) => {
+    const revived = reviveError(structuredClone(serializeThrown(thrown, 1000)));
+    expect([thrown, revived].map(textOf)).toEqual(Array(2).fill(`${firstLine}\nResponse: ${RESPONSE}`));
+  });
+
+  it('keeps its reason as a member of the response, but not in a first line, which error filters compare', () => {
+    expect(textOf(new RpcException({ failed: soldOut }))).toContain(`"status":400,"response":${RESPONSE}`);
+    expect(textOf({ failed: soldOut })).toBe('threw {"failed":{"message":"Bad Request Exception","status":400}}');
+  });
+
+  it.each([(error: Error) => error, (error: Error) => ({ error })])('hides credentials, requests and input (%#)', (wrap) => {
+    const secrets = { password: 'horse-x9', config: { auth: 'x9' }, value: 'typed-x9' };
+    const declined = new HttpException({ code: 'declined', ...secrets }, 402);
+    const others = [new HttpException({ message: 'no', note: 'x9' }, 402), Object.assign(new Error('401'), { response: { data: 'x9' } })];
+    expect(textOf(new RpcException(wrap(declined)))).toContain('"code":"declined"');
+    for (const inner of [declined, ...others]) expect(textOf(new RpcException(wrap(inner)))).not.toContain('x9');
+  });
+
+  it('can refer back to the outer one', () => {
+    const inner = new Error('down');
+    inner.cause = new RpcException(inner);
+    expect(textOf(inner.cause)).toBe('down');
+    const response: Record<string, unknown> = { code: 6 };
+    response.error = new RpcException(response);
+    expect(textOf(response.error)).toBe('Rpc Exception\nResponse: {"code":6,"error":{"message":"Rpc Exception","response":"[circular]"}}');
+  });
 });
 
 describe('The log output', () => {
@@ -172,4 +227,17 @@ describe('A step that throws a Nest exception', () => {
       expect(caught.at(-1)).toMatch(/^Conflict Exception$/);
     },
   );
+
+  it('keeps the reason of a nested one, if a later delivery wraps the replayed failure again', async () => {
+    const book = w.work('book', Infinity, new RpcException(new ConflictException({ row: 3 })));
+    const handle = (ctx: WorkflowContext): Promise<unknown> =>
+      ctx.step('book', book, { maxAttempts: 1 }).catch(async (error: Error) => {
+        await ctx.sleep('cool-off', 1000);
+        throw new RpcException(error);
+      });
+    await w.start(handle, {}, { maxAttempts: 1 });
+    const { error, log } = await w.finish();
+    expect(error?.message).toContain('Conflict Exception\nResponse: {"row":3}');
+    expect(log[0]).toContain('{"row":3}');
+  });
 });
