@@ -9,14 +9,21 @@ type Kind = 'finished' | 'dead';
 export class Retention {
   /** The names of the rules in the last policy. */
   #rules: ReadonlySet<string> = new Set([OTHER_QUEUES]);
+  /** The expired jobs that had to stay in the last call of `expired`. */
+  readonly #skipped = new Set<JobEntry>();
 
-  constructor(private readonly states: StateIndex) {}
+  /** @param mustStay Returns true for a job that cannot be deleted now. */
+  constructor(
+    private readonly states: StateIndex,
+    private readonly mustStay: (entry: JobEntry) => boolean,
+  ) {}
 
   /** Yields the jobs that the policy does not keep. For each rule, the oldest done and cancelled jobs come first, and then dead ones. */
   *expired(policy: PrunePolicy, nowMono: number): Generator<JobEntry, void> {
     const rules = retentionRules(policy);
-    if (rules.length !== this.#rules.size || rules.some(({ queue }) => !this.#rules.has(queue))) {
+    if (this.#skipped.size > 0 || rules.length !== this.#rules.size || rules.some(({ queue }) => !this.#rules.has(queue))) {
       this.#rules = new Set(rules.map(({ queue }) => queue));
+      this.#skipped.clear();
       this.states.finished.resetSearches();
       this.states.dead.resetSearches();
     }
@@ -33,19 +40,22 @@ export class Retention {
       const count = this.#count(rule, 'finished');
       if (count > most) [largest, most] = [rule, count];
     }
-    return this.#oldest(largest, 'finished');
+    const entry = this.#oldest(largest, 'finished');
+    return entry !== null && this.mustStay(entry) ? null : entry;
   }
 
   *#beyond(rule: string, kind: Kind, keep: number, keptFromMono: number): Generator<JobEntry, void> {
     for (let count = this.#count(rule, kind); count > 0; count--) {
       const entry = this.#oldest(rule, kind)!;
       if (count <= keep && entry.detail!.finishedMono >= keptFromMono) return;
-      yield entry;
+      if (this.mustStay(entry)) this.#skipped.add(entry);
+      else yield entry;
     }
   }
 
   #oldest(rule: string, kind: Kind): JobEntry | null {
-    return this.states[kind].oldest(rule, ({ queue }) => (this.#rules.has(queue) ? queue : OTHER_QUEUES) === rule);
+    const ruleOf = ({ queue }: JobEntry): string => (this.#rules.has(queue) ? queue : OTHER_QUEUES);
+    return this.states[kind].oldest(rule, (entry) => ruleOf(entry) === rule && !this.#skipped.has(entry));
   }
 
   #count(rule: string, kind: Kind): number {

@@ -1,4 +1,4 @@
-/** A step's value, or the payload or result of a finished job, that the journal keeps on disk instead of in memory. */
+/** A saved value, or the payload or result of a finished job, that the journal keeps on disk instead of in memory. */
 export interface StoredText {
   /** The size on disk. */
   readonly bytes: number;

@@ -1,7 +1,7 @@
 import { OrchdError, systemClock } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth, StorageState } from '../../contract/index.js';
 import { realClock } from '../../contract/real-time.js';
-import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
+import { JobEntry, SavedEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import { LOCAL_CAPABILITIES } from '../../local/index.js';
 import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';
 import { Compactor } from './compactor.js';
@@ -96,6 +96,10 @@ export class FolderJournal implements Journal {
     this.capabilities = { kind: 'wal', durability: DURABILITY[options.fsync ?? 'always'], persistent: true, ...LOCAL_CAPABILITIES };
   }
 
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
   health(lifecycle: StorageState): StorageHealth {
     const state = lifecycle !== 'open' ? lifecycle : this.#failure ? 'failed' : this.#isFull ? 'full' : 'open';
     const reason = state === 'open' ? this.#stallReason() : (this.#failure?.message ?? this.#waitReason ?? REASONS[state]);
@@ -179,6 +183,7 @@ export class FolderJournal implements Journal {
     const others: [entry: JobEntry | StandaloneEntry, recordBytes: number][] = [];
     const located: { entry: JobEntry | StandaloneEntry; isFresh: boolean; record: string; end: number }[] = [];
     let bytes = 0;
+    let hasMovedResults = false;
     for (const entry of entries) {
       const record = encodeJob(entry);
       records.push(record);
@@ -193,6 +198,12 @@ export class FolderJournal implements Journal {
       const family = isFresh ? jobs.families.find(entry) : undefined;
       if (family === undefined) continue;
       for (const value of family.entries()) {
+        // Together, moved results can exceed a batch. They precede their job, so a replay drops them if the job is missing.
+        if (value instanceof SavedEntry && value.isMovedResult) {
+          this.append(value.toEvent());
+          hasMovedResults = true;
+          continue;
+        }
         const valueRecord = encodeEvent(value.toEvent());
         const size = Buffer.byteLength(valueRecord);
         records.push(valueRecord);
@@ -201,8 +212,9 @@ export class FolderJournal implements Journal {
         located.push({ entry: value, isFresh, record: valueRecord, end: bytes });
       }
     }
-    // A replacement is applied immediately, so a full disk must not reject it later.
-    const batch = this.#open.append(records, fresh.length === entries.length ? 'enqueue' : 'settle', bytes);
+    // A replacement is applied immediately, so a full disk must not reject it later. A job behind its moved results would be
+    // rejected as busy.
+    const batch = this.#open.append(records, fresh.length === entries.length && !hasMovedResults ? 'enqueue' : 'settle', bytes);
     const evictions = located.map(({ entry, isFresh, record, end }) => {
       const appended = { record, batch, end: batch.bodyBytes - bytes + end };
       if (!(entry instanceof JobEntry)) return this.#evictor.saving(entry, appended);

@@ -3,7 +3,7 @@ import { MemoryDisk } from './log/disk/memory-disk.fixture.js';
 import { MemoryFileSystem } from './log/disk/memory-file-system.fixture.js';
 import { WalStorageAdapter, type WalStorageOptions } from './index.js';
 
-type Settings = Pick<WalStorageOptions, 'fsync' | 'segmentBytes' | 'maxWaitingBytes' | 'random'>;
+type Settings = Pick<WalStorageOptions, 'fsync' | 'segmentBytes' | 'maxWaitingBytes' | 'maxMemoryBytes' | 'random'>;
 
 /** A log on a simulated machine. The test controls its power and its clock. */
 export class WalFixture implements StorageFixture {

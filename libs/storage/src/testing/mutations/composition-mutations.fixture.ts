@@ -130,6 +130,13 @@ export const compositionMutations: readonly Mutation[] = [
     }),
   },
   {
+    name: 'a large result is deleted with its child',
+    noticedBy: outcomes,
+    rule: 'receive a large result when its child is deleted',
+    walk: false,
+    fault: (sound) => ({ saved: (id, query) => sound.saved(id, query.of === 'outcomes' ? { ...query, maxBytes: 4096 } : query) }),
+  },
+  {
     name: 'cancelled children are not counted',
     noticedBy: outcomes,
     rule: 'contain the state and the result or error of each finished child',

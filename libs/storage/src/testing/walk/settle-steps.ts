@@ -69,6 +69,9 @@ const CALLS = {
   signal: signalCall,
 };
 
+/** It is too large for the outcome of a child (R23). */
+const LARGE_RESULT = 'x'.repeat(LIMITS.savedBytes + 1);
+
 type CallParts = Omit<SettleCall, 'lease'>;
 
 /** The choice depends only on the job, as it does for a handler with a remove option. */
@@ -77,10 +80,11 @@ function removes(walk: Walk, { id }: Lease): boolean {
 }
 
 function ackCall(walk: Walk, lease: Lease): CallParts {
-  const result = walk.random.pick([null, '', '{"ok":true}']);
+  const isChild = walk.model.find(lease.id)?.request.parent !== undefined;
+  const result = walk.random.pick([null, isChild ? LARGE_RESULT : '', '{"ok":true}']);
   const remove = removes(walk, lease);
   return {
-    line: String(result),
+    line: result === LARGE_RESULT ? 'a large result' : String(result),
     durable: true,
     send: (adapter) => adapter.ack(lease, result, { remove }),
     predict: (model) => model.ack(lease, result, remove),
