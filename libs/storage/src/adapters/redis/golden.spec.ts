@@ -148,6 +148,18 @@ describeRedis('a namespace that version 0.4.0 wrote in format 6', () => {
   });
 });
 
+describeRedis('a namespace with combined waits in format 6', () => {
+  const redis = useRedis();
+  const golden = readGolden('format-6-combined');
+
+  it('has the same jobs, and wakes them with their second signal', async () => {
+    const adapter = await restore(redis, golden);
+    expect(await Promise.all(golden.jobs.map(({ id }) => adapter.get(id)))).toEqual(golden.jobs);
+    for (const id of ['race', 'join']) await adapter.signal(id, 'no', '');
+    expect(await drain(adapter)).toEqual(['race', 'join']);
+  });
+});
+
 describeRedis('a namespace with clean-ups in format 7', () => {
   const redis = useRedis();
   const golden = readGolden('format-7');

@@ -1,3 +1,4 @@
+import { combinedWaits } from '../chapters/combined-waits.js';
 import { groupHolds } from '../chapters/group-holds.js';
 import { refund } from '../chapters/refund.js';
 import { signals, signalWaits } from '../chapters/signals.js';
@@ -59,6 +60,23 @@ export const heldMutations: readonly Mutation[] = [
         if ((await sound.get(id))?.state === 'delayed') await sound.promote(id);
         return isNew;
       },
+    }),
+  },
+  {
+    name: 'an adapter declares combinedWaits, but waits only for the first signal',
+    noticedBy: combinedWaits,
+    rule: 'for several signals does not start if one of its signals has already arrived',
+    fault: (sound) => ({
+      release: (lease, options) =>
+        sound.release(lease, { ...options, forSignal: options?.forSignal && { ...options.forSignal, others: [] } }),
+    }),
+  },
+  {
+    name: 'a wait for a signal and children ignores the children',
+    noticedBy: combinedWaits,
+    rule: 'stops with the last child',
+    fault: (sound) => ({
+      release: (lease, options) => sound.release(lease, options?.forSignal ? { ...options, forChildren: false } : options),
     }),
   },
   {
