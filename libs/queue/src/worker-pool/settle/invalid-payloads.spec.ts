@@ -96,6 +96,7 @@ describe('A job whose stored payload is invalid', () => {
   });
 
   it('gets the same deliveries if the storage cannot save values', async () => {
+    w.f.storage.capabilities = { ...w.f.storage.capabilities, steps: false };
     jest.spyOn(w.f.storage, 'saved').mockRejectedValue(new OrchdError('invalid_argument', 'steps are not supported'));
     await start();
     expect(await delaysUntilFinished()).toEqual(DELAYS_MS);
