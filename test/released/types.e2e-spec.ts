@@ -7,6 +7,8 @@ import { HISTORY, LAST_RELEASE, readReleasedFile } from '../harness/releases.js'
 import { typeErrors } from '../harness/type-check.js';
 
 const REPORT = 'docs/api/report.api.md';
+/** No entry point exports these unions. The report has them only because internal declarations refer to them. */
+const INTERNAL = ['EventOfJob', 'JobEvent'];
 
 /** Returns the members of each type that is a union of strings and of other named types. */
 function unionsIn(report: string): Record<string, string[]> {
@@ -17,6 +19,7 @@ function unionsIn(report: string): Record<string, string[]> {
 describeWith([HISTORY], 'the public unions', () => {
   it(`have the same members as in ${LAST_RELEASE}`, () => {
     const released = unionsIn(readReleasedFile(REPORT));
+    for (const name of INTERNAL) delete released[name];
     expect(Object.keys(released)).toEqual(expect.arrayContaining(['HttpErrorCode', 'SkipReason']));
     expect(unionsIn(readFileSync(join(import.meta.dirname, '../..', REPORT), 'utf8'))).toMatchObject(released);
   });
