@@ -27,7 +27,10 @@ export class BrowserFixture {
     const page = await this.#browser.newPage({ viewport: { width: 1440, height: 900 }, ...options });
     // Playwright's default of 30 seconds is too short for a large page on a shared machine.
     page.setDefaultTimeout(process.env.CI === 'true' ? 150_000 : 50_000);
-    page.on('console', (message) => complaints.push(message.text()));
+    page.on('console', (message) => {
+      // Chromium advises a user name next to every password field, but a token has none.
+      if (!message.text().includes('Password forms should have')) complaints.push(message.text());
+    });
     page.on('pageerror', (error) => complaints.push(error.message));
     await page.goto(address);
     return { page, complaints };

@@ -83,7 +83,8 @@ it('calls the application, and posts one notice for a schedule that keeps failin
   // The hour can change between the two deaths.
   expect(notices).toHaveLength(new Set(deaths.map((job) => new Date(job.finished_at!).getUTCHours())).size);
   const expected: unknown = JSON.parse(guide.section('Notices in a chat').source(0, 'json').replace('ID', id));
-  expect(chat.requests.map(({ body }) => JSON.parse(body) as unknown)).toContainEqual(expected);
+  // An id that happens to contain an underscore is quoted as code.
+  expect(chat.requests.map(({ body }) => JSON.parse(body.replace(`\`${id}\``, id)) as unknown)).toContainEqual(expected);
   expect(chat.requests[0]).toMatchObject({ url: '/hooks/s3cret', headers: { 'content-type': 'application/json' } });
   expect(JSON.stringify(notices) + service.stdout + service.stderr).not.toContain('s3cret');
 });

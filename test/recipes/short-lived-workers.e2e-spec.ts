@@ -26,7 +26,7 @@ export const handlers = {
     for (const name of ['first', 'second']) {
       await ctx.step(name, async () => {
         record(name);
-        if (!ctx.shutdown.aborted) await once(ctx.shutdown, 'abort');
+        if (!ctx.shutdown.aborted) await once(ctx.shutdown, 'abort').then(() => new Promise(setImmediate));
       });
     }
   },

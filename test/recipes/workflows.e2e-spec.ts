@@ -66,12 +66,12 @@ it.each([
   expect(await queue.drain({ delayed: true })).toMatchObject({ cancelled: 2, done: 0 });
 });
 
-it('a race of a signal and children waits only for the first call', async () => {
+it('a race of a signal and children is won by the children', async () => {
   const race = orchd
     .defineJob('race')
     .handler((_job, ctx) => Promise.race([ctx.waitForSignal('go'), ctx.children('all', [{ type: 'quick' }]).results()]));
   queue = await createTestQueue({ handlers: [race, orchd.defineJob('quick').handler(() => null)], log });
   const { id } = await queue.enqueue({ type: 'race' });
   await queue.advance(HOUR);
-  expect(await queue.get(id)).toMatchObject({ state: 'delayed', waitsFor: 'signal' });
+  expect(await queue.get(id)).toMatchObject({ state: 'done', result: [null] });
 });

@@ -4,6 +4,7 @@ import { describePostgres, PostgresServer } from '../../libs/storage/src/adapter
 import { byTier, describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { explore } from './explore.js';
+import { exploreRaces } from './race-run.js';
 
 jest.setTimeout(900_000);
 
@@ -17,6 +18,7 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
     try {
       expect(await explore({ storage, programs: byTier({ short: 3, full: 8 }), runs: 3, disturbances: 2 })).toEqual([]);
       expect(await explore({ storage, undo, programs: byTier({ short: 2, full: 6 }), runs: 1, disturbances: 2 })).toEqual([]);
+      expect(await exploreRaces(byTier({ short: 5, full: 25 }), storage)).toEqual([]);
     } finally {
       await storage.close();
     }
@@ -29,6 +31,10 @@ it('keeps the rules of workflows under one disturbance', async () => {
 
 it('keeps the rules of workflows under two disturbances', async () => {
   expect(await explore({ programs: byTier({ short: 50, full: 200 }), runs: 4, disturbances: 2 })).toEqual([]);
+});
+
+it('gives races the winners of the model', async () => {
+  expect(await exploreRaces(byTier({ short: 100, full: 1000 }))).toEqual([]);
 });
 
 it('keeps the rules of workflows in threads', async () => {

@@ -1,6 +1,7 @@
 import { expect, it } from '@jest/globals';
 import { explore } from './explore.js';
 import type { Block, Program, Statement } from './program.js';
+import { exploreRaces } from './race-run.js';
 import { violations } from './rules.js';
 import { Run } from './run.js';
 
@@ -10,6 +11,10 @@ it('keeps the rules of workflows for generated programs', async () => {
 
 it('finishes or undoes every generated program with cancelOnFailure', async () => {
   expect(await explore({ undo: 'cancelOnFailure', programs: 5, runs: 2, disturbances: 1 })).toEqual([]);
+}, 300_000);
+
+it('gives generated races the winners of the model', async () => {
+  expect(await exploreRaces(20)).toEqual([]);
 }, 300_000);
 
 const ship: Statement = { id: 'ship', kind: 'step', mode: 'ok' };

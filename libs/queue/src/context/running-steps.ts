@@ -1,8 +1,8 @@
 import { clearTimeout, setTimeout } from '../real-timers.js';
 import { warnOnce, type ContextPort } from './context-port.js';
-import type { Call } from './pause-order.js';
+import type { Call } from './pending-calls.js';
 import { listed } from './shape-warnings.js';
-import { isInside, type StepFrame } from './step-scheduler.js';
+import { isInside, type StepFrame } from './step-frame.js';
 
 /** A step may depend on the branch that has failed, and then never finishes. */
 const MAX_WAIT_MS = 60_000;
@@ -11,6 +11,7 @@ const MAX_WAIT_MS = 60_000;
 export class RunningSteps {
   readonly #steps = new Map<StepFrame, Call>();
   readonly #waiters = new Set<() => void>();
+  #hasStopped = false;
 
   constructor(private readonly port: ContextPort) {}
 
@@ -19,22 +20,28 @@ export class RunningSteps {
   }
 
   delete(step: StepFrame): void {
-    if (this.#steps.delete(step)) this.wake();
+    if (this.#steps.delete(step)) this.#wake();
+  }
+
+  /** No failure waits any more. */
+  stop(): void {
+    this.#hasStopped = true;
+    this.#wake();
   }
 
   /** Lets the waiting failures check whether they can continue. */
-  readonly wake = (): void => {
+  readonly #wake = (): void => {
     for (const check of this.#waiters) check();
   };
 
   /**
-   * Resolves when no step is running, when the delivery is interrupted or its handler has returned, or after a minute.
+   * Resolves when no step is running, when the delivery is interrupted or `stop` is called, or after a minute.
    *
    * @param outer restricts the wait to the steps inside this one
    */
   async finished(outer?: StepFrame): Promise<void> {
     if (!this.#mustWait(outer)) return;
-    this.port.signals.signal.addEventListener('abort', this.wake);
+    this.port.signals.signal.addEventListener('abort', this.#wake);
     await new Promise<void>((resolve) => {
       // This is a real timer, because the clock of a test queue does not move while a handler runs.
       const timer = setTimeout(() => this.#giveUp(outer), MAX_WAIT_MS);
@@ -49,7 +56,7 @@ export class RunningSteps {
   }
 
   #mustWait(outer: StepFrame | undefined): boolean {
-    if (this.port.hasReturned || this.port.signals.signal.aborted) return false;
+    if (this.#hasStopped || this.port.signals.signal.aborted) return false;
     for (const step of this.#steps.keys()) if (isInside(step, outer)) return true;
     return false;
   }
@@ -61,6 +68,6 @@ export class RunningSteps {
     const problem = `a failure has waited a minute for ${listed(overdue.map(([, call]) => call))}, whose work may be repeated`;
     const advice = 'Put steps that depend on each other into one step. If a step is only slow, give the handler the option steps';
     warnOnce(this.port, 'unfinished step', `${problem}. ${advice}`);
-    this.wake();
+    this.#wake();
   }
 }

@@ -23,10 +23,10 @@ export type SignalArguments<Signal> = [Signal] extends [SignalDefinition<infer I
  * output. Without a schema, pass the type, as in `defineSignal<{ by: string }>('approval')`. The wait then accepts any value, even an
  * empty one. Throws `invalid_argument` for an invalid name or schema.
  */
-export function defineSignal<Input = void, Output = Input>(
-  name: string,
+export function defineSignal<Input = void, Output = Input, Name extends string = string>(
+  name: Name,
   schema?: Schema<Input, Output>,
-): SignalDefinition<Input, JsonOf<Output>> {
+): SignalDefinition<Input, JsonOf<Output>, Name> {
   is.matching(SIGNAL_NAME_PATTERN)('name', name as never);
   rejectReservedSignal(name);
   if (schema !== undefined) checkSchema('schema', schema);
