@@ -84,6 +84,15 @@ describe('concurrent waits', () => {
     expect(delays.length).toBeLessThan(75);
   });
 
+  it.each<[string, Program]>([
+    ['signals', decide],
+    ['children and a signal', (ctx) => Promise.race([children(ctx, 'render', HOUR), signal(ctx, 'reject')])],
+  ])('poll for %s if the storage cannot combine waits', async (_, race) => {
+    w.f.storage.capabilities = { ...w.f.storage.capabilities, combinedWaits: false };
+    await w.start(race);
+    expect([(await w.play(['reject'])).state, (await w.play([1000])).result]).toEqual(['delayed', 'reject']);
+  });
+
   it('read each call of a wide join a bounded number of times', async () => {
     const names = Array.from({ length: 40 }, (_, i) => `part-${i}`);
     await w.start((ctx) => Promise.all(names.map((name, i) => children(ctx, name, i < 20 ? 10 : HOUR))));
