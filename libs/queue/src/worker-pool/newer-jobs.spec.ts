@@ -201,9 +201,9 @@ describe('A job that newer code has started', () => {
   it("refunds its start to the queue's rate", async () => {
     await startOnNewer();
     await deploy(OLDER, { queues: { default: { workers: 1, rate: { jobs: 1, perMs: 3_600_000 } } } });
-    await approve();
+    expect(await approve()).toMatchObject(REFUSED);
     await queue.enqueue({ id: 'next', type: 'main' });
-    await until(() => ran.length > 0, 'the next job');
+    expect((await settled('next')).state).toBe('done');
   });
 
   it('makes closeWhenEmpty report that work is left', async () => {

@@ -1,21 +1,12 @@
 // Older code leaves newer jobs. A job saves the oldest version of its handler that may run it, and a process with an older one releases it.
-import type { JobRecord, SavedPage, StorageAdapter } from '@orchd/storage/core';
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { jobLabel } from '../logging/log.js';
 import { RESERVED } from '../saved/reserved.js';
-import { firstSaved, savedPage } from '../saved/saved-values.js';
-import type { Delivery } from './delivery.js';
+import { firstSaved } from '../saved/saved-values.js';
+import type { Delivery, NewerJob } from './delivery.js';
+import { FIRST_VERSION } from './step-pages.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
-
-/** The version of a handler without the option `version`, and of a job that has saved none. */
-export const FIRST_VERSION = 1;
-
-/** Why a process must not run a job. */
-export interface NewerJob {
-  readonly needed: number;
-  /** The version of the handler in this process. */
-  readonly own: number;
-}
 
 /** Whether an earlier delivery may have saved a version. A retry resets `starts`, but keeps the job's error and its log. */
 export function mayHaveVersion({ capabilities }: StorageAdapter, { starts, error, log }: JobRecord): boolean {
@@ -25,41 +16,6 @@ export function mayHaveVersion({ capabilities }: StorageAdapter, { starts, error
 /** Resolves with the version that a job needs, for a worker that reads no steps. */
 export async function readVersion(storage: StorageAdapter, { id }: JobRecord): Promise<number> {
   return Number((await firstSaved(storage, id, { of: 'steps', prefix: RESERVED.version }))?.text ?? FIRST_VERSION);
-}
-
-/** Reads the saved values of one delivery. The pages that reveal the job's version are kept, so that its handler need not read them again. */
-export class StepPages {
-  /** The job's version, according to the pages that have been read. */
-  version = FIRST_VERSION;
-  /** By cursor. */
-  readonly #kept = new Map<string, SavedPage>();
-
-  constructor(
-    private readonly storage: StorageAdapter,
-    private readonly job: JobRecord,
-  ) {}
-
-  /** Call this before the handler starts, because older code may call no step at all. */
-  async readAhead(): Promise<void> {
-    for (let cursor: string | null = ''; cursor !== null && this.version === FIRST_VERSION;) {
-      const page = await this.#read(cursor);
-      this.#kept.set(cursor, page);
-      cursor = page.nextCursor;
-    }
-  }
-
-  /** Each kept page is returned only once. A caller that asks again has changed the values, so all kept pages are then out of date. */
-  async next(cursor: string): Promise<SavedPage> {
-    const page = this.#kept.get(cursor);
-    if (!this.#kept.delete(cursor)) this.#kept.clear();
-    return page ?? this.#read(cursor);
-  }
-
-  async #read(cursor: string): Promise<SavedPage> {
-    const page = await savedPage(this.storage, this.job.id, { of: 'steps', cursor });
-    this.version = Number(page.values.find(({ name }) => name === RESERVED.version)?.text ?? this.version);
-    return page;
-  }
 }
 
 /** Returns the error with which to leave a delivery whose job is too new. The job is then released, whatever its handler does next. */
