@@ -16,6 +16,8 @@ const handlers = [
     await ctx.step(long('charge', 255), () => long('receipt'));
     if (payload.does === 'running') await once(process, 'disconnect');
     if (payload.does === 'signal') await ctx.waitForSignal(long('approval'), { timeoutMs: HOUR });
+    if (payload.does === 'race')
+      await ctx.race([ctx.waitForSignal(long('yes')), ctx.waitForSignal(long('no')), ctx.sleep(long('deadline', 255), HOUR)]);
     if (payload.does === 'parent') await child(HOUR);
     if (payload.does === 'orphan') await child(0);
     if (payload.does === 'dead' || payload.does === 'orphan') throw new Error(`503 from ${long('https', 300)}`);
@@ -37,7 +39,7 @@ async function fill(queue) {
   await queue.pause(IDLE_QUEUE);
   await queue.enqueueMany([
     ...Array.from({ length: 60 }, (_, i) => ({ ...request('dead'), maxAttempts: i < 54 ? 1 : 2 })),
-    ...['done', 'dead', 'signal', 'parent', 'orphan'].map((id) => ({ ...request(id), id: long(id) })),
+    ...['done', 'dead', 'signal', 'race', 'parent', 'orphan'].map((id) => ({ ...request(id), id: long(id) })),
     ...['running', 'parked'].map((id) => ({ ...request(id), id: long(id), group })),
     ...['undone', 'cleaning'].map((id) => ({ type: long('undo'), id: long(id), payload: id === 'cleaning' })),
     { type: TYPE, queue: IDLE_QUEUE },

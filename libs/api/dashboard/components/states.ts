@@ -70,7 +70,7 @@ export function shownCount(counts: StatsDto | QueueDto, state: State): number | 
 
 /** Returns when the job entered its state or, for a delayed job, when it will run. */
 export function stateTimestamp(job: ListedJobDto, now: number): number {
-  // The run_at of such a job is its timeout.
+  // The run_at of such a job is a deadline or its next poll.
   if (job.waits_for === 'children' || job.waits_for === 'signal') return job.started_at ?? job.created_at;
   if (job.state === 'delayed') return job.run_at;
   // After "run now", a ready job's run_at can still be in the future.

@@ -221,6 +221,13 @@ describe('an operator', () => {
     expect((await waiting()).sort()).toEqual(['approve', 'queued', 'reject']);
   });
 
+  it('sees no pending wait while a cancelled job waits for its clean-up', async () => {
+    await (await w.start(review, { onCancel: () => undefined })).settled();
+    await w.f.queue.pause('default');
+    await w.f.queue.cancel(w.id);
+    expect(await waiting()).toEqual(['queued']);
+  });
+
   it('stops only the wait with the earliest deadline', async () => {
     await (await w.start(review)).settled();
     await w.f.queue.runNow(w.id);
