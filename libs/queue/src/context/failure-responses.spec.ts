@@ -1,5 +1,5 @@
 import type { WorkflowContext } from '../handler/durable-context.js';
-import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
+import { DiscardJob, RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { turns } from '../worker-pool/pool.fixture.js';
 
@@ -57,6 +57,32 @@ describe('a failure that the handler has acted on', () => {
     ['a step that it has not awaited', (ctx, error) => Promise.all([refund(ctx), Promise.resolve().then(raise(error))])],
   ])('is repeated after %s', async (_, respond) => {
     expect((await (await w.start(order(respond))).finish()).result).toBe('ship');
+  });
+
+  it('stays final for a retry if the handler has thrown DiscardJob', async () => {
+    await (await w.start(order((ctx) => refund(ctx).then(raise(new DiscardJob('refunded')))))).finish();
+    await w.f.queue.retry(w.id);
+    expect([(await w.finish()).error!.message, w.ran]).toEqual([expect.stringMatching(/refunded.*only replayed/s), ['ship', 'refund']]);
+  });
+
+  it('is final for all steps of a Promise.any', async () => {
+    await w.start((ctx) =>
+      Promise.any(['post', 'courier'].map((name) => ctx.step(name, w.work(name, 1)))).catch((error: unknown) =>
+        refund(ctx).then(raise(error)),
+      ),
+    );
+    await w.finish();
+    await w.f.queue.retry(w.id);
+    expect([(await w.finish()).state, w.ran]).toEqual(['dead', ['post', 'courier', 'refund']]);
+  });
+
+  it('is repeated if the handler has awaited the step only after later ones', async () => {
+    await w.start(async (ctx) => {
+      const ship = ctx.step('ship', w.work('ship', 1));
+      for (const name of ['label', 'mail']) await ctx.step(name, () => turns());
+      return ship;
+    });
+    expect((await w.finish()).result).toBe('ship');
   });
 
   it('is repeated if the other step was called before it', async () => {
