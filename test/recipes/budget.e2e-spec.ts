@@ -1,9 +1,11 @@
-// The recipe for a limit of tokens runs with the real library on a real Redis.
+// The recipe for a budget runs with the real library on real servers.
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import { Redis } from 'ioredis';
 import * as orchd from 'orchd';
 import { createTestQueue } from 'orchd/testing';
+import pg from 'pg';
 import limiters from 'rate-limiter-flexible';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { Guide } from '../harness/guide.js';
 import { describeWith, eventually } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
@@ -14,7 +16,7 @@ interface Sample {
 }
 
 const MINUTE_MS = 60_000;
-const guide = new Guide('guides/groups.md').section('A limit of tokens per minute');
+const guide = new Guide('recipes/budget.md');
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 
 describeWith([REDIS], 'a limit of tokens per minute', () => {
@@ -47,14 +49,15 @@ describeWith([REDIS], 'a limit of tokens per minute', () => {
   });
 
   /** Each call has its own limiter and connection, as a process has. */
-  function load(page: Guide, onCall?: () => Promise<unknown>): Promise<Sample> {
+  async function load(page: Guide, onCall?: () => Promise<unknown>): Promise<Sample> {
     async function callModel(text: string): Promise<void> {
       calls.push(text);
       await onCall?.();
     }
     const imports = { orchd, ioredis: { Redis: TrackedRedis }, 'rate-limiter-flexible': limiters };
     const process = { env: { REDIS_URL: redis.server.url } };
-    return page.block(0, imports, { callModel, process });
+    const { limiter } = await page.block<{ limiter: unknown }>(1, imports, { process });
+    return page.block(0, imports, { callModel, limiter });
   }
 
   async function openTestQueue(page = guide) {
@@ -139,8 +142,51 @@ describeWith([REDIS], 'a limit of tokens per minute', () => {
     const { queue, submit } = await openTestQueue();
     await admin.config('SET', 'maxmemory', '1');
     const id = await submit('text', 10).finally(() => admin.config('SET', 'maxmemory', '0'));
-    expect(await queue.get(id)).toMatchObject({ state: 'delayed', attempts: 1, error: { message: expect.stringContaining('OOM') } });
+    expect(await queue.get(id)).toMatchObject({ state: 'delayed', log: expect.arrayContaining([expect.stringContaining('OOM')]) });
     expect(calls).toEqual([]);
     expect(await queue.runToCompletion(id)).toMatchObject({ state: 'done' });
+  });
+});
+
+describePostgres('a budget on PostgreSQL', () => {
+  it('is shared by the steps of two processes, and a finished step draws on it once', async () => {
+    const server = await PostgresServer.start('fsync=off');
+    const pools: pg.Pool[] = [];
+    class Pool extends pg.Pool {
+      constructor(config: pg.PoolConfig) {
+        super(config);
+        pools.push(this);
+      }
+    }
+    const admin = new Pool({ connectionString: server.url() });
+    const calls: string[] = [];
+    async function loadAsk() {
+      const imports = { orchd, pg: { Pool }, 'rate-limiter-flexible': limiters };
+      const { limiter } = await guide.block<{ limiter: unknown }>(2, imports, { process: { env: { DATABASE_URL: server.url() } } });
+      const callModel = async (text: string) => calls.push(text);
+      return (await guide.block<{ ask: (text: string, tokens: number) => Promise<number> }>(0, imports, { callModel, limiter })).ask;
+    }
+    // The period lasts an hour, so that it never expires by itself on a slow machine.
+    const startPeriod = () => admin.query(`UPDATE budget SET points = 0, expire = ${Date.now() + 60 * MINUTE_MS}`);
+    await admin.query(`${guide.source(0, 'sql')} INSERT INTO budget VALUES ('rlflx:model')`);
+    const [first, second] = [await loadAsk(), await loadAsk()];
+    const handle = async (_: unknown, ctx: orchd.WorkflowContext) => {
+      await ctx.step('outline', () => first('outline', 60_000));
+      await ctx.step('draft', () => second('draft', 60_000));
+    };
+    const queue = await createTestQueue({ handlers: { write: handle }, steps: {}, log });
+    try {
+      await startPeriod();
+      const { id } = await queue.enqueue({ type: 'write', maxAttempts: 1 });
+      await queue.advance(30 * MINUTE_MS);
+      expect(calls).toEqual(['outline']);
+      await startPeriod();
+      await queue.advance(31 * MINUTE_MS);
+      expect([calls, (await queue.get(id))!.state]).toEqual([['outline', 'draft'], 'done']);
+    } finally {
+      await queue.close();
+      await Promise.all(pools.map((pool) => pool.end()));
+      await server.stop();
+    }
   });
 });
