@@ -180,3 +180,17 @@ describe('A parent whose children do not fit in the storage', () => {
     expect(w.ran).toEqual(['read', 'part']);
   });
 });
+
+it.each([{ id: 'a' }, { dedupeKey: 'a' }, { unique: 'a' }, { debounce: { key: 'a', ms: 1 } }])(
+  'makes the parent of a child with %j dead at once',
+  async (identity) => {
+    const { state, starts, error } = await (
+      await w.start((ctx) => ctx.children('all', [{ type: 'child', ...(identity as object) }]))
+    ).settled();
+    expect([state, starts, error!.message]).toEqual([
+      'dead',
+      1,
+      expect.stringContaining(`children[0].${Object.keys(identity)[0]}: cannot be used`),
+    ]);
+  },
+);
