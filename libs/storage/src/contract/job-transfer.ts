@@ -1,4 +1,4 @@
-import type { GroupHold } from './composition.js';
+import type { GroupHold, GroupOverride } from './composition.js';
 import type { JobRecord } from './job-record.js';
 import type { StoredSignal } from './signals.js';
 import type { SavedValue } from './storage-types.js';
@@ -31,6 +31,13 @@ export interface MovedGroupHold extends GroupHold {
   readonly expiresAt: number;
 }
 
+/** The override of a group that is being moved to another storage (R44). The target receives it through `overrideGroup`. */
+export interface MovedGroupOverride {
+  readonly queue: string;
+  readonly key: string;
+  readonly override: GroupOverride;
+}
+
 /** A snapshot of everything in a storage. */
 export interface JobExport {
   readonly total: number;
@@ -48,6 +55,8 @@ export interface JobExport {
   readonly extendedSchedules?: ReadonlySet<string>;
   /** Import these before the jobs, so that a held group admits none of them. */
   readonly groupHolds?: readonly MovedGroupHold[];
+  /** Set these before the holds are imported, because a new rate clears a hold. */
+  readonly groupOverrides?: readonly MovedGroupOverride[];
 }
 
 /** A shared record that is being moved to another storage. Its `ttlMs` is the time that it has left. */
@@ -58,6 +67,7 @@ export interface StorageExport extends Pick<JobExport, 'epochFloor'> {
   /** In the order that {@link JobExport.jobs} describes. */
   readonly jobs: AsyncIterable<MovedJob> | Iterable<MovedJob>;
   readonly groupHolds?: AsyncIterable<MovedGroupHold> | Iterable<MovedGroupHold>;
+  readonly groupOverrides?: AsyncIterable<MovedGroupOverride> | Iterable<MovedGroupOverride>;
   /** Includes at least the durable records. */
   readonly records?: AsyncIterable<MovedRecord> | Iterable<MovedRecord>;
   /** The names of the schedules that were stored with `isExtended`. Without this, all schedules count as extended. */

@@ -29,6 +29,7 @@ const JOB_FIELDS = {
 
   meta: 'extra',
   group: 'extra',
+  lendsSlot: 'extra',
   unique: 'extra',
   parent: 'extra',
   removeOnDone: 'extra',

@@ -1,0 +1,18 @@
+// An adapter that extends its own copy of orchd 2.0.0 inherits neither the methods nor the checks that the contract has gained since.
+import { unsupported } from './contract/capabilities.js';
+import type { StorageAdapter } from './contract/index.js';
+import { checkEnqueue } from './contract/new-job.js';
+import { overlay } from './encryption/overlay.js';
+
+/** Returns an adapter that rejects the features that its own copy of the contract does not know. */
+export function withCurrentContract(adapter: StorageAdapter): StorageAdapter {
+  if ((adapter as Partial<StorageAdapter>).overrideGroup !== undefined) return adapter;
+  return overlay(adapter, {
+    async enqueue(jobs, options) {
+      // The adapter's own validation would drop `keepSlot` without an error.
+      if (jobs.some(({ group }) => group?.keepSlot)) checkEnqueue(adapter.capabilities, jobs, options?.lease);
+      return adapter.enqueue(jobs, options);
+    },
+    overrideGroup: () => Promise.reject(unsupported(adapter.capabilities, 'groupOverrides', 'override')),
+  });
+}
