@@ -1,5 +1,4 @@
 import type { JobExport, JobRecord, MovedGroupHold, MovedJob } from '../contract/index.js';
-import { parentFamilyOf } from './family.js';
 import type { GroupTime } from './group-time.js';
 import { JobEntry, keysOf, type JobDetail, type JobOptions } from './job-entry.js';
 import type { Now } from './job-event.js';
@@ -23,7 +22,16 @@ export function exportJobs(jobs: JobStore, now: Now): JobExport {
   const pausedQueues = [...jobs.pauses.current(now)].flatMap(([queue, untilAt]) => (untilAt === undefined ? [queue] : []));
   const extendedSchedules = new Set(jobs.schedules.all().flatMap(({ id, isExtended }) => (isExtended ? [id] : [])));
   const groupHolds = jobs.states.groups.times().flatMap((time) => (time.expiresMono > now.mono ? [toMovedHold(time)] : []));
-  return { total: entries.length, jobs: convert(), epochFloor: jobs.epochFloor, pausedQueues, extendedSchedules, groupHolds };
+  const groupOverrides = jobs.states.groups.overrides().map(({ queue, key, stored }) => ({ queue, key, override: stored }));
+  return {
+    total: entries.length,
+    jobs: convert(),
+    epochFloor: jobs.epochFloor,
+    pausedQueues,
+    extendedSchedules,
+    groupHolds,
+    groupOverrides,
+  };
 }
 
 function toMovedHold(time: GroupTime): MovedGroupHold {
@@ -75,8 +83,7 @@ function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
 function childrenFirst(entries: readonly JobEntry[], jobs: JobStore): JobEntry[] {
   const childrenLeft = new Map(entries.map((entry) => [entry, 0]));
   const count = (child: JobEntry, change: number): JobEntry | undefined => {
-    const family = parentFamilyOf(child);
-    const parent = family && jobs.find(family);
+    const parent = jobs.parentOf(child);
     if (parent === undefined || !childrenLeft.has(parent)) return undefined;
     childrenLeft.set(parent, childrenLeft.get(parent)! + change);
     return parent;

@@ -39,6 +39,7 @@ describePlaces('A random walk whose jobs keep moving', (places) => {
       const kind = walk.random.weighted({ ...CLEAN_UP_WEIGHTS, crash: 0, reopen: 0 });
       if (++steps % STEPS_BETWEEN_MOVES > 0) return `${kind} ${await CLEAN_UP_STEPS[kind](walk)}`;
       await CLEAN_UP_STEPS.reopen(walk);
+      walk.model.move(bench.adapter.capabilities);
       await bench.checkInvariants();
       // No worker outlives a move, so none repeats a call that it made before.
       walk.leases.length = 0;

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { NewJob } from '../../contract/index.js';
 import { jobsWithValues } from './golden-composed.fixture.js';
-import { GoldenMachine, readGolden, recordsIn, writeGolden } from './golden.fixture.js';
+import { GoldenMachine, readGolden, recordsIn, withoutRank, writeGolden } from './golden.fixture.js';
 import type { WalStorageAdapter } from './index.js';
 import { settled } from './log/log.fixture.js';
 
@@ -71,7 +71,7 @@ if (process.env.ORCHD_GOLDEN === 'write-managed') {
 describe('the golden log with removed and edited jobs', () => {
   it('has the records that this version writes, including every new kind', async () => {
     const records = await recordsIn(goldenMachine());
-    expect(await recordsIn(await writtenLog())).toEqual(records);
+    expect((await recordsIn(await writtenLog())).map(withoutRank)).toEqual(records);
     expect(records.map((record) => record[2])).toEqual(expect.arrayContaining(['e', 'Q', 'K']));
   });
 

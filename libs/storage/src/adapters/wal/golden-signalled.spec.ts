@@ -83,7 +83,7 @@ describe('the golden log with held groups and signals', () => {
         { seq: 1, name: 'go', key: 'a "key"' },
         { seq: 2, name: 'other', key: null },
       ],
-      anHourLater: ['rated-1', 'rated-2', 'waiting', 'limited', 'rated-3', 'woken'],
+      anHourLater: ['waiting', 'rated-1', 'rated-2', 'limited', 'rated-3', 'woken'],
     });
   });
 

@@ -56,6 +56,11 @@ export async function recordsIn(machine: GoldenMachine): Promise<string[]> {
   return records;
 }
 
+/** Removes the rank from the record of a job, which the versions before 2.1.0 did not write. */
+export function withoutRank(record: string): string {
+  return record.replace(/(,0)+,[1-4]\]\t/, ']\t');
+}
+
 /** Reads the committed files in `golden/NAME`. */
 export function readGolden(name: string): LogFiles {
   const folder = path.join(GOLDEN, name);

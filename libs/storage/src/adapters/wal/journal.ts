@@ -125,7 +125,8 @@ export class FolderJournal implements Journal {
     const compactor = new Compactor(table, log, this.#evictor);
     const { jobs } = table;
     const { groups } = jobs.states;
-    for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.entries()), groups.times()]) {
+    const values = jobs.families.all().flatMap((family) => family.entries());
+    for (const entries of [jobs.all(), jobs.schedules.all(), values, groups.times(), groups.overrides()]) {
       for (const entry of entries) compactor.add(entry, entry.segment, entry.recordBytes);
     }
     jobs.schedules.onDelete = jobs.families.onDelete = groups.onDelete = (entry: StandaloneEntry) => compactor.remove(entry);

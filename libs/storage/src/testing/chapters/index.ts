@@ -22,7 +22,9 @@ import { extend } from './extend.js';
 import { filters } from './filters.js';
 import { forget } from './forget.js';
 import { groupHolds } from './group-holds.js';
+import { groupOverrides } from './group-overrides.js';
 import { groups } from './groups.js';
+import { keptSlots } from './kept-slots.js';
 import { lease } from './lease.js';
 import { lifecycle } from './lifecycle.js';
 import { limits } from './limits.js';
@@ -39,6 +41,7 @@ import { promote } from './promote.js';
 import { prune } from './prune.js';
 import { queueRetention } from './queue-retention.js';
 import { queueStates } from './queue-states.js';
+import { ranks } from './ranks.js';
 import { rate } from './rate.js';
 import { reap } from './reap.js';
 import { records } from './records.js';
@@ -123,6 +126,9 @@ export const chapters: readonly KitChapter[] = [
   owners,
   records,
   broadcasts,
+  ranks,
+  keptSlots,
+  groupOverrides,
   managedWalk,
   heldWalk,
   cleanUps,

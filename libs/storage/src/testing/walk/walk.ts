@@ -56,7 +56,7 @@ export class Walk {
   }
 
   async run<K extends string>(count: number, steps: Readonly<Record<K, Step>>, weights: Readonly<Record<K, number>>): Promise<void> {
-    this.model = new Model(await this.#readWallClock(), this.exact);
+    this.model = new Model(await this.#readWallClock(), this.exact, this.bench.capabilities.ranks === true);
     for (let step = 1; step <= count; step++) {
       const kind = this.random.weighted(weights);
       try {
