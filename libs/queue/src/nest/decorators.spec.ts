@@ -131,6 +131,18 @@ describe('@JobHandler on methods', () => {
     await expect(queue.enqueue({ type: 'double', payload: { n: 'one' } })).rejects.toThrow('payload.n');
   });
 
+  it('gives a job the group options of its method', async () => {
+    class Videos {
+      @JobHandler('render', { groupLimit: 3, groupKeepSlot: true })
+      render(): null {
+        return null;
+      }
+    }
+    await start({ providers: [Videos] });
+    await app!.get(QueueService).enqueue({ type: 'render', group: 'acme' });
+    expect(app!.get(OrchdTesting).enqueued()).toMatchObject([{ group: { key: 'acme', limit: 3, keepSlot: true } }]);
+  });
+
   it('registers only the methods that a mock has', async () => {
     await start({ providers: [{ provide: Mail, useValue: { send: () => 'mocked' } }] });
     expect(types()).toEqual(['mail.send']);
