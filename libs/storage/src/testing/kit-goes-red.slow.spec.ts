@@ -13,6 +13,7 @@ import { ManualClock } from './manual-clock.js';
 import { cleanUpMutations } from './mutations/clean-up-mutations.fixture.js';
 import { compositionMutations } from './mutations/composition-mutations.fixture.js';
 import { enqueueMutations } from './mutations/enqueue-mutations.fixture.js';
+import { flowMutations } from './mutations/flow-mutations.fixture.js';
 import { heldMutations } from './mutations/held-mutations.fixture.js';
 import { leaseMutations } from './mutations/lease-mutations.fixture.js';
 import { managementMutations } from './mutations/management-mutations.fixture.js';
@@ -129,7 +130,7 @@ describe('The conformance kit', () => {
     for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
   });
 
-  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations, ...heldMutations, ...cleanUpMutations]))(
+  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations, ...heldMutations, ...flowMutations, ...cleanUpMutations]))(
     'fails when %s',
     async (_, mutation) => {
       await expectRuleFails(mutation, () => inMemory([mutation.fault]));
@@ -156,7 +157,7 @@ describe('The conformance kit', () => {
     await expectWalkFails(managedWalk, mutation);
   });
 
-  it.each(named(heldMutations))('fails in a random walk with holds when %s', async (_, mutation) => {
+  it.each(named([...heldMutations, ...seenByWalk(flowMutations)]))('fails in a random walk with holds when %s', async (_, mutation) => {
     await expectWalkFails(heldWalk, mutation);
   });
 

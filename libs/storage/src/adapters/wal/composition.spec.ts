@@ -39,6 +39,23 @@ describe('composed jobs in the write-ahead log', () => {
     expect(await adapter.claim(CLAIM)).toMatchObject([{ id: 'a' }]);
   });
 
+  it('mark a parent again if the storage has closed before it could write that the parent lends its slot', async () => {
+    const group = { key: 'g', limit: 1, keepSlot: true };
+    await fixture.adapter.enqueue([{ ...JOB, id: 'top', group }]);
+    const [top] = await fixture.adapter.claim(CLAIM);
+    await fixture.adapter.enqueue([{ ...JOB, id: 'middle', queue: 'other', parent: 'top' }], { lease: top });
+    await fixture.adapter.release(top!, { forChildren: true });
+    const [lease] = await fixture.adapter.claim({ ...CLAIM, queue: 'other' });
+    const enqueued = fixture.adapter.enqueue([{ ...JOB, id: 'bottom', parent: 'middle', group }], { lease });
+    const adapter = await fixture.reopen();
+    await enqueued;
+    const [bottom] = await adapter.claim(CLAIM);
+    expect(bottom).toMatchObject({ id: 'bottom' });
+    await adapter.ack(bottom!);
+    await adapter.deleteJob('bottom');
+    expect(await (await fixture.reopen()).get('top')).toMatchObject({ lendsSlot: true });
+  });
+
   it('keep the log small while a step and a payload are overwritten, and leave nothing live once they are deleted', async () => {
     const { adapter } = fixture;
     await adapter.enqueue([{ ...JOB, id: 'a' }]);
