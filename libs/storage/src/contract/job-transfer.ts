@@ -44,7 +44,8 @@ export interface JobExport {
   /**
    * The jobs of each state are in the order in which they would leave that state. Jobs with `waitsFor: 'group'` follow all jobs without
    * `waitsFor`. Jobs with `waitsFor: 'children'` come next, and each of them follows its open children. Jobs without a parent that wait for
-   * a debounce group come last. This order lets an importer fill slots and wake parents after every call.
+   * a debounce group come last. This order lets an importer fill slots and wake parents after every call, except in the group of
+   * a parent that keeps its slot with `keepSlot`. Hold that group until the parent has arrived.
    */
   readonly jobs: Iterable<MovedJob>;
   /** The lowest epoch that the new storage may use. A deleted job with the same id as a future job may have had any lower epoch (R3). */
