@@ -84,6 +84,22 @@ describe('concurrent waits', () => {
     expect(delays.length).toBeLessThan(75);
   });
 
+  it('do not use up the starts in which a job goes first while they poll for half an hour', async () => {
+    w.f.storage.capabilities = { ...w.f.storage.capabilities, ranks: true };
+    await w.start(async (ctx) => {
+      await Promise.all([children(ctx, 'text', HOUR / 2), children(ctx, 'images', HOUR / 2)]);
+      await ctx.waitForSignal('approve');
+    });
+    while ((await w.settled()).waitsFor === 'children') {
+      await w.skipWait();
+      await turns(10);
+    }
+    await w.f.pool.finish();
+    await w.f.storage.enqueue([{ queue: 'default', type: 'child', payload: '{}' }]);
+    await w.f.storage.signal(w.id, 'approve', '');
+    expect(await w.f.storage.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: HOUR })).toMatchObject([{ id: w.id }]);
+  });
+
   it.each<[string, Program]>([
     ['signals', decide],
     ['children and a signal', (ctx) => Promise.race([children(ctx, 'render', HOUR), signal(ctx, 'reject')])],
