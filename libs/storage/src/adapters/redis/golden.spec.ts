@@ -171,3 +171,25 @@ describeRedis('a namespace with clean-ups in format 7', () => {
     expect(await adapter.get('started')).toMatchObject({ state: 'cancelled', cleanUp: 'done' });
   });
 });
+
+describeRedis('a namespace with ranks, kept slots and overrides in format 8', () => {
+  const redis = useRedis();
+  const golden = readGolden('format-8');
+
+  it('has the same jobs and overrides', async () => {
+    const adapter = await restore(redis, golden);
+    expect(await Promise.all(golden.jobs.map(({ id }) => adapter.get(id)))).toEqual(golden.jobs);
+    expect((await adapter.groups('default')).groups.map(({ key, waiting, slots, override }) => [key, waiting, slots, override])).toEqual([
+      ['acme', 2, 1, { limit: 1 }],
+      ['free tenant', 0, 0, { rate: null }],
+      ['slow', 0, 0, { limit: 3, rate: { jobs: 5, perMs: 1000 } }],
+    ]);
+  });
+
+  it('delivers by rank, and admits the next job when the sleeping one has finished', async () => {
+    const adapter = await restore(redis, golden);
+    expect(await drain(adapter)).toEqual(['approved', 'mail', 'ordinary']);
+    await adapter.promote('asleep');
+    expect(await drain(adapter)).toEqual(['asleep', 'page', 'lender', 'next']);
+  });
+});

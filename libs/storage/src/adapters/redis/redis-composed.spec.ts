@@ -174,7 +174,7 @@ describeRedis('groups, unique keys, children and steps on Redis', () => {
       await redis.space.requestRepair();
 
       const { adapter } = await redis.space.opened();
-      await eventually(async () => expect(await redis.space.keys('c:*')).toEqual(['c:slots:default acme']));
+      await eventually(async () => expect(await redis.space.keys('c:*')).toEqual(['c:ranks:default 5:fault', 'c:slots:default acme']));
       expect((await drain(adapter)).sort()).toEqual(['next', 'parent']);
       expect(await redis.space.keys('parked')).toEqual([]);
     });

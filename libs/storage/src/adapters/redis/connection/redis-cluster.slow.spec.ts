@@ -65,7 +65,7 @@ describeRedis('Redis Cluster', () => {
     await adapter.ack((await take(adapter))[0]!);
     const owner = servers[await ownerOf('composed')]!;
     const keys = (await owner.do('keys', '{composed}:c:*')) as string[];
-    expect(keys).toHaveLength(9);
+    expect(keys).toHaveLength(10);
     const slots = await Promise.all([...keys, '{composed}:fmt'].map((key) => owner.do('cluster', 'keyslot', key)));
     expect(new Set(slots).size).toBe(1);
     await adapter.ack(parent!);

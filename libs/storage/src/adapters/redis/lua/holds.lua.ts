@@ -21,7 +21,7 @@ local function held_until(hold) return hold.ahead_ms > ${ROUNDING_MS} and now + 
  * wait queue from taking a slot. Claims sleep until the earliest timer, so a held group costs nothing before then.
  */
 export const HOLDS = `${READ_HOLD}${SWEEP_EXPIRED}
-local may_have_holds = (tonumber(redis.call('HGET', FORMAT, 'version')) or 0) >= ${HOLDS_FORMAT_VERSION}
+local may_have_holds = stored_format >= ${HOLDS_FORMAT_VERSION}
 -- Both are keyed by the name of the group. A timer of false is removed.
 local unsaved_holds, timer_changes = {}, {}
 

@@ -1,4 +1,4 @@
-import { CLEAN_UP_FORMAT_VERSION, COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../schema/format.js';
+import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, LATEST_FORMAT_VERSION } from '../schema/format.js';
 import { script } from './script.js';
 import { CLOCK, NAMES } from './prelude.lua.js';
 
@@ -48,7 +48,7 @@ local format = redis.call('HMGET', FORMAT, 'version', 'probed', 'probed5', 'coun
 -- Versions before 0.5.0 stored neither "counting" nor the counters.
 if format[2] and format[2] ~= format[4] then redis.call('HSET', FORMAT, 'uncounted', format[2]) end
 local version = tonumber(format[1]) or 0
-if version >= ${COMPOSED_FORMAT_VERSION} and version <= ${CLEAN_UP_FORMAT_VERSION} then
+if version >= ${COMPOSED_FORMAT_VERSION} and version <= ${LATEST_FORMAT_VERSION} then
   -- Versions before 0.3.0 stored only "probed", and may have changed jobs without updating their groups or parents.
   if (format[2] or '') ~= format[3] then redis.call('HDEL', FORMAT, 'audited') end
   redis.call('HSET', FORMAT, 'probed5', NOW)
