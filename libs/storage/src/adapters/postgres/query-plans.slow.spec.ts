@@ -117,42 +117,49 @@ describePostgres('prepared statements, which keep their plans while the table gr
     expect(scans).toEqual(counting.flatMap((scan) => [`${scan} job_finished`, `${scan} job_dead`]));
   });
 
-  it.each([0, 20])('read few rows in triggers and in reconcile() if those were planned with %d jobs', async (jobs) => {
-    const schema = `functions_${jobs}`;
-    const adapter = new PostgresStorageAdapter({ url: server.url(), schema });
-    const client = new pg.Client(server.url());
-    await Promise.all([adapter.open(), client.connect()]);
-    const job = { queue: 'default', type: 'noop', payload: '', group: { key: 'acme', limit: 1 } };
-    const addFamily = (id: string, children: number, options = {}) =>
-      adapter.enqueue([{ ...job, id, forChildren: true }, ...Array.from({ length: children }, () => ({ ...job, parent: id }))], options);
-    const rowsRead = async (): Promise<number> => {
-      const sum = `SELECT sum(seq_tup_read + idx_tup_fetch)::int AS rows FROM pg_stat_xact_user_tables WHERE schemaname = '${schema}'`;
-      return (await client.query<{ rows: number }>(sum)).rows[0]!.rows;
-    };
-    /** Reaches every statement of the functions, and rolls back. */
-    const exercise = async (): Promise<number> => {
-      const unique = { ...job, unique: { key: 'key', replace: { maxDelayMs: 0 } } };
-      await client.query('BEGIN');
-      const before = await rowsRead();
-      await adapter.enqueue([unique, unique, { ...job, id: 'lone', forChildren: true, group: { key: 'free', limit: 1 } }], {
-        transaction: client,
-      });
-      await addFamily('probe', 1, { transaction: client });
-      const changes = `SELECT orchd.reconcile(); DELETE FROM orchd.job WHERE id = 'probe'; SELECT orchd.reconcile()`;
-      await client.query(inSchema(changes, schema));
-      return (await rowsRead().finally(() => client.query('ROLLBACK'))) - before;
-    };
-    try {
-      if (jobs > 0) await addFamily('first', jobs);
-      await server.do(`VACUUM ANALYZE ${schema}.job, ${schema}.saved, ${schema}.hint`);
-      await client.query(applySettings('session'));
-      await exercise();
-      await addFamily('large', 2000);
-      await adapter.enqueue(Array.from({ length: 500 }, (_, i) => ({ ...job, group: { key: `${i}`, limit: 1 }, unique: { key: `${i}` } })));
-      await server.do(`INSERT INTO ${schema}.saved SELECT 'large', 0, 'steps', generate_series(1, 500)`);
-      expect(await exercise()).toBeLessThan(100);
-    } finally {
-      await Promise.all([adapter.close(), client.end()]);
-    }
-  });
+  it.each([0, 20].flatMap((jobs) => [[jobs, false] as const, [jobs, true] as const]))(
+    'read few rows in triggers and in reconcile() if those were planned with %d jobs (keepSlot: %s)',
+    async (jobs, keepSlot) => {
+      const schema = `functions_${jobs}_${keepSlot}`;
+      const adapter = new PostgresStorageAdapter({ url: server.url(), schema });
+      const client = new pg.Client(server.url());
+      await Promise.all([adapter.open(), client.connect()]);
+      const job = { queue: 'default', type: 'noop', payload: '', group: { key: 'acme', limit: 1, keepSlot } };
+      const addFamily = (id: string, children: number, options = {}) =>
+        adapter.enqueue([{ ...job, id, forChildren: true }, ...Array.from({ length: children }, () => ({ ...job, parent: id }))], options);
+      const rowsRead = async (): Promise<number> => {
+        const sum = `SELECT sum(seq_tup_read + idx_tup_fetch)::int AS rows FROM pg_stat_xact_user_tables WHERE schemaname = '${schema}'`;
+        return (await client.query<{ rows: number }>(sum)).rows[0]!.rows;
+      };
+      /** Reaches every statement of the functions, and rolls back. */
+      const exercise = async (): Promise<number> => {
+        const unique = { ...job, unique: { key: 'key', replace: { maxDelayMs: 0 } } };
+        await client.query('BEGIN');
+        const before = await rowsRead();
+        await adapter.enqueue([unique, unique, { ...job, id: 'lone', forChildren: true, group: { key: 'free', limit: 1 } }], {
+          transaction: client,
+        });
+        await addFamily('probe', 1, { transaction: client });
+        const changes = `SELECT orchd.reconcile(); DELETE FROM orchd.job WHERE id = 'probe'; SELECT orchd.reconcile()`;
+        await client.query(inSchema(changes, schema));
+        return (await rowsRead().finally(() => client.query('ROLLBACK'))) - before;
+      };
+      try {
+        if (jobs > 0) await addFamily('first', jobs);
+        await server.do(`VACUUM ANALYZE ${schema}.job, ${schema}.saved, ${schema}.hint`);
+        await client.query(applySettings('session'));
+        await exercise();
+        await addFamily('large', 2000);
+        await adapter.enqueue(
+          Array.from({ length: 500 }, (_, i) => ({ ...job, group: { key: `${i}`, limit: 1 }, unique: { key: `${i}` } })),
+        );
+        // Half of the waiting jobs have run before, which makes them workflows in progress.
+        await server.do(`UPDATE ${schema}.job SET started_at = 1, starts = 1, releases = 1 WHERE waits_for = 'group' AND turn % 2 = 0`);
+        await server.do(`INSERT INTO ${schema}.saved SELECT 'large', 0, 'steps', generate_series(1, 500)`);
+        expect(await exercise()).toBeLessThan(100);
+      } finally {
+        await Promise.all([adapter.close(), client.end()]);
+      }
+    },
+  );
 });

@@ -113,6 +113,15 @@ describePostgres('flat claims', () => {
       expect(flat.flatAcks).toBeGreaterThan(10);
     });
 
+    it('sort ranked jobs, whose turns are not safe integers', async () => {
+      await open();
+      const [parent] = await warmUp(types, job('ordinary'));
+      const children = Array.from({ length: 20 }, (_, i) => job(`child-${(i * 7) % 20}`, { parent: 'held', type: types[i % 2] ?? 'a' }));
+      await adapter.enqueue(children, { lease: parent! });
+      expect(idsOf(await claim({ types, limit: 21 }))).toEqual([...children.map(({ id }) => id), 'ordinary']);
+      expect(await statementsOf('active')).toMatchObject({ ordinary: 'flat' });
+    });
+
     it('start after two full claims, share their commit with an ack, and stop after a short claim', async () => {
       await open();
       await ackAndClaim(await warmUp(types, job('last')), { types, limit: 2 });

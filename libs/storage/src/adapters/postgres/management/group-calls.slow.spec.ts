@@ -1,8 +1,10 @@
+import pg from 'pg';
 import type { NewJob } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { eventually } from '../connection/server-proxy.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
+import { LOCK_HOLDS } from '../schema/group-hold-functions.sql.js';
 
 const HOUR_MS = 3_600_000;
 const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: HOUR_MS };
@@ -20,7 +22,7 @@ describePostgres('the times of groups', () => {
     await adapter.open();
   });
 
-  afterEach(() => server.do('TRUNCATE orchd.job, orchd.hint, orchd.group_hold'));
+  afterEach(() => server.do('TRUNCATE orchd.job, orchd.hint, orchd.group_hold, orchd.group_override'));
 
   afterAll(async () => {
     await adapter.close();
@@ -53,6 +55,29 @@ describePostgres('the times of groups', () => {
     } finally {
       await other.close();
     }
+  });
+
+  it('are listed in part if a queue has too many overrides', async () => {
+    await server.do(`INSERT INTO orchd.group_override SELECT 'default', i, 3 FROM generate_series(1, 5001) AS i`);
+    expect(await adapter.groups('default', { limit: 1 })).toMatchObject({ groups: [{ key: '1' }], isPartial: true });
+    expect(await adapter.groups('default', { key: '999' })).toMatchObject({ groups: [{ override: { limit: 3 } }], isPartial: false });
+  });
+
+  it('are not set by a rate that an override has removed while the admission waited for its lock', async () => {
+    await adapter.enqueue([inGroup('acme')]);
+    const [job] = await adapter.claim(CLAIM);
+    await adapter.resumeGroup('default', 'acme');
+    const operator = new pg.Client(server.url());
+    await operator.connect();
+    try {
+      await operator.query(`BEGIN; SELECT ${LOCK_HOLDS}; INSERT INTO orchd.group_override VALUES ('default', 'acme', NULL, '{}')`);
+      const releasing = adapter.release(job!);
+      await eventually(async () => (await server.do(`SELECT FROM pg_locks WHERE NOT granted`)).length > 0);
+      await Promise.all([operator.query('COMMIT'), releasing]);
+    } finally {
+      await operator.end();
+    }
+    expect(await heldKeys()).toEqual([]);
   });
 
   it('are listed in part if a queue has too many groups', async () => {

@@ -9,7 +9,7 @@ import { inSchema } from '../connection/statement.sql.js';
 /** The `application_name` of the connections that may use a marked schema. */
 export const MOVER = 'orchd-migrate';
 
-const GUARDED_TABLES = ['job', 'saved', 'schedule', 'paused', 'group_hold'];
+const GUARDED_TABLES = ['job', 'saved', 'schedule', 'paused', 'group_hold', 'group_override'];
 
 const UNMARK = `
 DROP FUNCTION IF EXISTS orchd.reject_migrated CASCADE;

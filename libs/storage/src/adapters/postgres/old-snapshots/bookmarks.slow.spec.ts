@@ -1,5 +1,5 @@
 import pg from 'pg';
-import type { NewJob } from '../../../contract/index.js';
+import type { ClaimRequest, Lease, NewJob } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
@@ -62,8 +62,11 @@ describePostgres('while another user holds an old snapshot', () => {
   const pass = (ms: number): Promise<unknown> => server.do(`SELECT pg_sleep(${ms / 1000})`);
 
   /** Takes jobs through the states delayed, ready, active and done. */
-  async function churn(jobs: number, optionsOf: () => Partial<NewJob> = () => ({})): Promise<void> {
-    await adapter.enqueue(Array.from({ length: jobs }, () => ({ ...JOB, delayMs: 1, ...optionsOf() })));
+  async function churn(jobs: number, optionsOf: () => Partial<NewJob> = () => ({}), lease?: Lease): Promise<void> {
+    await adapter.enqueue(
+      Array.from({ length: jobs }, () => ({ ...JOB, delayMs: 1, ...optionsOf() })),
+      { lease },
+    );
     for (let done = 0; done < jobs;) {
       const claimed = await claim({ types: ['m'] });
       await Promise.all(claimed.map((job) => adapter.ack(job)));
@@ -79,13 +82,17 @@ describePostgres('while another user holds an old snapshot', () => {
   });
 
   it.each([
-    ['jobs', false],
-    ['jobs that waited for their groups', true],
-  ])('reads no more pages after thousands of %s, although some jobs stay ready or active', async (_, hasGroups) => {
+    ['jobs', false, false],
+    ['jobs that waited for their groups', true, false],
+    ['ranked children', false, true],
+  ])('reads no more pages after thousands of %s, although some jobs stay ready or active', async (_, hasGroups, areRanked) => {
     let groups = 0;
-    const churnJobs = (jobs: number): Promise<void> => churn(jobs, () => (hasGroups ? { group: { key: `${++groups}`, limit: 1 } } : {}));
     await adapter.enqueue([JOB, { ...JOB, type: 'z', priority: 0 }]);
-    await claim({ limit: 1 });
+    const [active] = await claim({ limit: 1 });
+    const churnJobs = (jobs: number): Promise<void> =>
+      areRanked
+        ? churn(jobs, () => ({ parent: active!.id, delayMs: 0 }), active)
+        : churn(jobs, () => (hasGroups ? { group: { key: `${++groups}`, limit: 1 } } : {}));
     const pagesAfter = async (jobs: number): Promise<Record<string, number>> => {
       await churnJobs(jobs);
       while ((await adapter.prune(KEEP)) > 0);
@@ -120,6 +127,91 @@ describePostgres('while another user holds an old snapshot', () => {
       ['n0'],
       ['a5', 'z5', 'm0'],
     ]);
+  });
+
+  describe('with ranked jobs', () => {
+    const IN_ORDER = ['urgent', 'signalled', 'joined', 'grandchild', 'child', 'ordinary', 'low-child'];
+
+    /** Another process makes one job of each rank ready, in reverse order. Only ranked jobs have the types `a` and `z`. */
+    async function addRankedJobs(): Promise<void> {
+      const start = async (job: Partial<NewJob>, options = {}) => {
+        await other.enqueue([{ ...JOB, ...job }], options);
+        return (await other.claim(CLAIM))[0]!;
+      };
+      const root = await start({ id: 'root' });
+      const middle = await start({ id: 'middle', parent: 'root' }, { lease: root });
+      await other.release(await start({ id: 'signalled', type: 'z' }), { forSignal: { name: 'go', seen: 0 } });
+      await other.enqueue([
+        { ...JOB, id: 'joined', forChildren: true },
+        { ...JOB, id: 'part', parent: 'joined', queue: 'parts' },
+      ]);
+      await churn(3);
+      await claim();
+      await other.enqueue([{ ...JOB, id: 'ordinary' }]);
+      await other.enqueue([{ ...JOB, id: 'low-child', parent: 'root', priority: 0 }], { lease: root });
+      await other.enqueue([{ ...JOB, id: 'child', parent: 'root', type: 'a' }], { lease: root });
+      await other.enqueue([{ ...JOB, id: 'grandchild', parent: 'middle' }], { lease: middle });
+      await other.signal('signalled', 'go', '');
+      await other.cancel('part');
+      await other.enqueue([{ ...JOB, id: 'urgent', priority: 9 }]);
+    }
+
+    it.each<Partial<ClaimRequest>>([
+      {},
+      { types: ['m'] },
+      { types: ['a'] },
+      { types: ['a', 'm', 'z'] },
+      { maxActive: 100 },
+      { rate: { jobs: 100, perMs: 1000 } },
+      { holder: ['remote', 600_000], limit: 20 },
+    ])('delivers them by rank to claims with %j', async (request) => {
+      await addRankedJobs();
+      const typeOf = (id: string): string => ({ child: 'a', signalled: 'z' })[id] ?? 'm';
+      const expected = IN_ORDER.filter((id) => request.types?.includes(typeOf(id)) ?? true);
+      // The jobs that the first claims leave must not fall behind the bookmarks.
+      const claimed = [await claimIds({ ...request, limit: 1 }), await claimIds({ ...request, limit: 2 }), await claimIds(request)];
+      expect(claimed).toEqual([expected.slice(0, 1), expected.slice(1, 3), expected.slice(3)]);
+    });
+
+    it('delivers the others if the first job stays locked', async () => {
+      await addRankedJobs();
+      expect(await claimIds({ limit: 1 })).toEqual(['urgent']);
+      await application.query(`BEGIN; SELECT FROM ${schema}.job WHERE id = 'signalled' FOR UPDATE`);
+      const ids: string[] = [];
+      await eventually(async () => ids.push(...(await claimIds({ limit: 1 }))) > 0);
+      expect(ids).toEqual(['joined']);
+      await application.query('ROLLBACK');
+      expect(await claimIds({ limit: 1 })).toEqual(['signalled']);
+    });
+
+    it('delivers a child from a long transaction', async () => {
+      await other.enqueue([{ ...JOB, id: 'root' }]);
+      const [lease] = await other.claim(CLAIM);
+      await application.query('BEGIN');
+      await other.enqueue([{ ...JOB, id: 'child', parent: 'root' }], { lease, transaction: application });
+      await churn(3);
+      await pass(1100);
+      await churn(3);
+      await other.enqueue([{ ...JOB, id: 'ordinary' }]);
+      await application.query('COMMIT');
+      expect(await claimIds()).toEqual(['child', 'ordinary']);
+    });
+
+    it.each(['lasts', 'has been released'])('finds one for a waiting claim without a notification if the snapshot %s', async (how) => {
+      await other.enqueue([{ ...JOB, id: 'signalled' }]);
+      await other.release((await other.claim(CLAIM))[0]!, { forSignal: { name: 'go', seen: 0 } });
+      await churn(3);
+      if (how !== 'lasts') await dump.query('COMMIT').then(() => untilAge((ageMs) => ageMs < 1000));
+      let ids: string[] | undefined;
+      void claimIds({ waitMs: 3_600_000 }).then((claimed) => (ids = claimed));
+      await eventually(async () => (await server.do(`DELETE FROM ${schema}.idle WHERE queue = 'q' RETURNING 1`)).length > 0);
+      await other.signal('signalled', 'go', '');
+      await eventually(() => {
+        clock.advance(100);
+        return ids !== undefined;
+      });
+      expect(ids).toEqual(['signalled']);
+    });
   });
 
   it('delivers the jobs that another process makes ready again, and reaps an old lease', async () => {

@@ -16,12 +16,12 @@ export interface IndexBookmarks {
   readonly active: readonly number[];
 }
 
-/** The turn of the first ready job, by type and priority. */
+/** The tick of the first ready job, by type and level. A level is a priority and a rank (see ranks.sql.ts). */
 export type Heads = Readonly<Record<string, Readonly<Record<string, number>>>>;
 
 /** Where the scans of one queue's ready jobs start. */
 interface QueueBookmarks {
-  /** The bookmark of every type and priority that has no head. */
+  /** The bookmark of every type and level that has no head. */
   readonly floor: number;
   /** The heads before the floor. A type stays listed after its last job, so that claims keep skipping its dead entries. */
   readonly heads: Heads;
@@ -99,7 +99,7 @@ export class Bookmarks {
     return { ...bookmarks, advance };
   }
 
-  /** The turn from which a poll looks for new jobs, or null if only a claim can tell whether the queue has jobs. */
+  /** The tick from which a poll looks for new jobs, or null if only a claim can tell whether the queue has jobs. */
   pollFrom(queue: string): number | null {
     if (!this.#isNeeded) return 0;
     const bookmarks = this.#queues.get(queue);
