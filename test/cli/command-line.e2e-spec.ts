@@ -180,6 +180,30 @@ it('gives a group a rate, and lists, pauses and resumes it', async () => {
   expect((await run('groups', 'list', 'default')).stdout).toBe('No group has waiting jobs or is paused.\n');
 });
 
+it('overrides one value of a group at a time, lists the override and resets it', async () => {
+  const run = speaker(await orchd.start(), {});
+  const set = (...flags: string[]) => run('groups', 'set', 'default', 'a/b', ...flags);
+  expect(await set()).toMatchObject({ code: 78, stderr: expect.stringContaining('--limit and --rate') as unknown });
+  await set('--limit', '10');
+  expect((await set('--rate', '60/1m')).stdout).toBe(
+    'The group a/b in default has an override: at most 10 at a time and 60 per 60000 ms.\n',
+  );
+  await set('--rate', 'none');
+  expect((await run('groups', 'list', 'default')).stdout).toMatch(/OVERRIDE\na\/b +0 +- +0 +- +at most 10 at a time and no rate\n$/);
+  expect((await run('groups', 'reset', 'default', 'a/b')).stdout).toBe('The group a/b in default has no override.\n');
+  expect((await run('groups', 'list', 'default')).stdout).toBe('No group has waiting jobs or is paused.\n');
+});
+
+it('lets a job and the jobs of a schedule keep their slots', async () => {
+  const run = speaker(await orchd.start(), {});
+  const flags = ['--group', 'acme', '--group-limit', '3', '--group-keep-slot'];
+  const id = (await run('enqueue', 'simulated', '{}', ...flags)).stdout.trim();
+  expect((await run('jobs', 'show', id)).stdout).toContain('acme, at most 3 in progress');
+  await run('schedules', 'set', 'sync', 'simulated', '{}', '--every', '1h', ...flags);
+  expect((await run('schedules', 'show', 'sync')).stdout).toContain(flags.join(' '));
+  expect((await run('enqueue', 'simulated', '{}', '--group-keep-slot')).stderr).toContain('--group-keep-slot requires --group-limit');
+});
+
 it('two commands stop an incident and retry its jobs, and a scheduled job can be run now', async () => {
   const service = await orchd.start();
   const run = speaker(service, {});

@@ -57,6 +57,46 @@ describeWith([CHROMIUM], 'groups on the dashboard', () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(viewport.width);
   });
 
+  it('overrides the limits of a group, shows them with its waiting job, and resets them', async () => {
+    const service = await orchd.start();
+    const group = { key: EVIL, limit: 1, keep_slot: true };
+    await service.post('/jobs/batch', { jobs: ['a', 'b', 'c'].map((id) => ({ id, work_ms: HOUR, group })) });
+    const { page } = await open(`${service.url}/dashboard#/groups?queue=default`);
+    const save = () => page.getByRole('button', { name: 'Save override' }).click();
+    await page.getByRole('button', { name: 'Limits…' }).click();
+    await page.getByLabel('Slots').fill('1001');
+    await save();
+    await page.locator('#about-limit.wrong').waitFor();
+    await page.getByLabel('Slots').fill('2');
+    await page.getByLabel('Rate limit').fill('600/1m');
+    await save();
+    await page.locator('.groups tbody tr', { hasText: /Override: at most 2 at a time and 600 per 1\smin.*2 slots in use/s }).waitFor();
+    await page.goto(`${service.url}/dashboard#/jobs?job=c`);
+    await page.locator('article', { hasText: /Group override\s*at most 2 in progress and 600 per/ }).waitFor();
+    await page.locator('article', { hasText: 'allows at most 2 in progress (override). Started workflows keep their slots' }).waitFor();
+    await page.goto(`${service.url}/dashboard#/groups?queue=default`);
+    await page.getByRole('button', { name: 'Limits…' }).click();
+    expect(await page.getByLabel('Rate limit').inputValue()).toBe('600/1m');
+    await page.getByRole('button', { name: 'Reset', exact: true }).click();
+    await page.locator('.groups tbody tr', { hasNotText: 'Override' }).waitFor();
+  });
+
+  it('overrides a group that is not listed, and does not overwrite the change of another operator', async () => {
+    const service = await orchd.start();
+    const { page } = await open(`${service.url}/dashboard#/groups?queue=default&group=initech`);
+    await page.getByRole('button', { name: 'Limits…' }).click();
+    await page.getByLabel('Rate limit').fill('none');
+    await orchd.command(service, 'groups', 'set', 'default', 'initech', '--limit', '7');
+    await page.getByRole('button', { name: 'Save override' }).click();
+    await page.getByRole('button', { name: 'Load the current version' }).click();
+    await page.waitForFunction(`document.querySelector('[name=limit]').value === '7'`);
+    await page.getByLabel('Rate limit').fill('none');
+    await page.getByRole('button', { name: 'Save override' }).click();
+    await page.locator('.groups tbody tr', { hasText: /at most 7 at a time and no rate.*No job is waiting/s }).waitFor();
+    await page.goto(`${service.url}/dashboard#/audit`);
+    await page.locator('text=override a group in default').first().waitFor();
+  });
+
   it('lists a small paused group first, and says that the list is cut', async () => {
     const service = await orchd.start({ flags: ['--role', 'api'] });
     const jobs = Array.from({ length: 110 }, (_, i) =>

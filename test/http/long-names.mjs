@@ -35,8 +35,9 @@ async function fill(queue) {
     payload: { does, [long('field')]: long('value') },
     meta: { [long('order', 64)]: GROUP },
   });
-  const group = { key: GROUP, limit: 1 };
+  const group = { key: GROUP, limit: 1, keepSlot: true };
   await queue.pause(IDLE_QUEUE);
+  await queue.overrideGroup(QUEUE, GROUP, { limit: 1, rate: { jobs: 10_000, perMs: 60_000 } });
   await queue.enqueueMany([
     ...Array.from({ length: 60 }, (_, i) => ({ ...request('dead'), maxAttempts: i < 54 ? 1 : 2 })),
     ...['done', 'dead', 'signal', 'race', 'parent', 'orphan'].map((id) => ({ ...request(id), id: long(id) })),

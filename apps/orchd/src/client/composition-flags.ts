@@ -7,6 +7,7 @@ interface CompositionFlags {
   readonly group: string;
   readonly groupLimit: number;
   readonly groupRate: GroupRateDto;
+  readonly groupKeepSlot: boolean;
   readonly unique: string;
   readonly until: string;
   readonly debounce: string;
@@ -20,6 +21,7 @@ export const COMPOSITION_FLAGS: RequestFlags<CompositionFlags> = {
   group: ['--group <key>', 'run only a limited number of jobs with this key at a time', freeText],
   groupLimit: ['--group-limit <n>', "that number (default: the handler's groupLimit)", positiveNumber],
   groupRate: ['--group-rate <jobs/duration>', 'how often the group may start a job, such as 60/1m', rate],
+  groupKeepSlot: ['--group-keep-slot', 'also count started jobs that sleep or wait toward that number', () => true],
   unique: ['--unique <key>', 'add no job while another one of this type holds the key', freeText],
   until: ['--unique-until <event>', 'when the job releases the key: started or finished (default)', word],
   debounce: ['--debounce <key>', 'run once, with the last payload, after no repeat has arrived for --delay', freeText],
@@ -30,16 +32,20 @@ export const COMPOSITION_FLAGS: RequestFlags<CompositionFlags> = {
 
 /** Adds the group, key and children that the flags describe to a request. The service validates their values. */
 export async function compose(request: JobRequestDto, flags: Partial<CompositionFlags>): Promise<JobRequestDto> {
-  const { group, groupLimit, groupRate, unique, until, debounce, maxDelayMs, children, childrenTimeoutMs } = flags;
+  const { group, groupLimit, groupRate, groupKeepSlot, unique, until, debounce, maxDelayMs, children, childrenTimeoutMs } = flags;
   requires('--group-limit', groupLimit, '--group', group);
   requires('--group-rate', groupRate, '--group-limit', groupLimit);
+  requires('--group-keep-slot', groupKeepSlot, '--group-limit', groupLimit);
   requires('--unique-until', until, '--unique', unique);
   requires('--debounce', debounce, '--delay', request.delay_ms);
   requires('--max-delay', maxDelayMs, '--debounce', debounce);
   requires('--children-timeout', childrenTimeoutMs, '--children', children);
   return {
     ...request,
-    group: group === undefined || groupLimit === undefined ? group : { key: group, limit: groupLimit, rate: groupRate },
+    group:
+      group === undefined || groupLimit === undefined
+        ? group
+        : { key: group, limit: groupLimit, rate: groupRate, keep_slot: groupKeepSlot },
     unique: unique === undefined ? undefined : { key: unique, until: until as UniqueDto['until'] },
     ...(debounce !== undefined && { debounce: { key: debounce, ms: request.delay_ms!, max_ms: maxDelayMs }, delay_ms: undefined }),
     children: (await readPayload(children, '--children')) as JobRequestDto['children'],

@@ -1,3 +1,4 @@
+import type { RateDto } from '@orchd/api';
 import { BadSetting, bareText, durationMs } from '@orchd/storage/settings';
 import { Option, type Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
@@ -49,6 +50,16 @@ export const positiveNumber: ValueParser<number> = (value, flag) => {
   const number = wholeNumber(value, flag);
   if (number === 0) throw new UsageError(`${flag} must be at least 1`);
   return number;
+};
+
+/** The value of a flag that removes a limit. */
+export const NONE = 'none';
+
+export const rateOrNone: ValueParser<RateDto | null> = (value, flag) => {
+  if (bareText(value) === NONE) return null;
+  const [, jobs, period] = /^(\d+)\/(.+)$/.exec(bareText(value)) ?? [];
+  if (jobs === undefined || period === undefined) throw new UsageError(`${flag} must be a rate such as 10/1s or 500/1m, or ${NONE}`);
+  return { jobs: positiveNumber(jobs, flag), per_ms: duration(/^[a-z]+$/i.test(period) ? `1${period}` : period, flag) };
 };
 
 /** Returns milliseconds. */

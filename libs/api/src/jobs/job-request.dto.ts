@@ -72,6 +72,10 @@ export class GroupDto {
   @IsObject()
   @Nested(() => GroupRateDto)
   readonly rate?: GroupRateDto;
+
+  /** The job keeps its slot from its first start until it has finished. Default: the handler's `groupKeepSlot`, or false. */
+  @IsBoolean()
+  readonly keep_slot?: boolean;
 }
 
 /** Gives a repeat's payload and meta to a key holder that has not started, and postpones the holder to the repeat's run time. */
@@ -255,12 +259,13 @@ export class JobChangeDto {
   readonly run_at?: number | string;
 }
 
-function toJobGroup({ key, limit, rate }: GroupDto): JobGroup {
-  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, perMs: rate.per_ms } }) };
+function toJobGroup({ key, limit, rate, keep_slot: keepSlot }: GroupDto): JobGroup {
+  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, perMs: rate.per_ms } }), ...(keepSlot !== undefined && { keepSlot }) };
 }
 
-export function toGroupDto({ key, limit, rate }: JobGroup): GroupDto {
-  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, per_ms: rate.perMs } }) };
+export function toGroupDto({ key, limit, rate, keepSlot }: JobGroup): GroupDto {
+  const dto = { key, limit, ...(rate && { rate: { jobs: rate.jobs, per_ms: rate.perMs } }) };
+  return keepSlot === undefined ? dto : { ...dto, keep_slot: keepSlot };
 }
 
 /** What differs in the copy of a job that is started over. */

@@ -28,6 +28,9 @@ async function start(request?: object) {
   await add(request);
   return (await storage.claim({ queue: 'default', limit: 1, owner: 'worker', leaseMs: HOUR_MS }))[0]!;
 }
+async function fill(change: object) {
+  for (const id of ['first', 'job']) await add({ id, group: { ...group, ...change } });
+}
 async function postponeSuspect() {
   const request = { backoff: { baseMs: 0, capMs: 0 } };
   for (let crashes = 0; crashes < 3; crashes++) await storage.requeue(await start(request), 'lease_expired');
@@ -48,6 +51,12 @@ it.each<[string, string, () => Promise<unknown>]>([
   ['rate_limited', '1 per 1000 ms', () => add().then(() => override({ rate: { jobs: 1, perMs: 1000 } }))],
   ['group_paused', 'acme is paused', () => queue.pauseGroup('default', 'acme').then(() => add({ group }))],
   ['group_limit', 'at most 1', () => start({ id: 'first', group }).then(() => add({ group }))],
+  [
+    'group_limit',
+    'runs at most 1 at a time (override)',
+    () => queue.overrideGroup('default', 'acme', { limit: 1 }).then(() => fill({ limit: 5 })),
+  ],
+  ['group_limit', 'at most 1 in progress. Started workflows keep their slots', () => fill({ keepSlot: true })],
   ['scheduled', 'scheduled time', () => add({ delayMs: HOUR_MS })],
   ['children', 'its children', () => add({ children: [{ type: 'order' }] })],
   ['crash_suspect', 'repeated crashes', postponeSuspect],

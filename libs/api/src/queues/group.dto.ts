@@ -1,7 +1,7 @@
 import { LIMITS } from '@orchd/storage/core';
-import { IsDefined, IsIn, Length } from 'class-validator';
-import { MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
-import { IsInteger } from '../validation/dto-check.js';
+import { IsDefined, IsIn, isObject, Length } from 'class-validator';
+import { GroupRateDto, MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
+import { IsInteger, Nested, Satisfies } from '../validation/dto-check.js';
 
 /** Why a group starts no job for now. */
 export interface GroupHoldDto {
@@ -11,7 +11,19 @@ export interface GroupHoldDto {
   readonly until: number | null;
 }
 
-/** A group that has waiting jobs or is paused. */
+/** Replaces the limit or the rate of every job in a group. An omitted field leaves each job its own value. */
+export class GroupOverrideDto {
+  /** How many jobs of the group may hold a slot at a time. */
+  @IsInteger(1, LIMITS.groupLimit)
+  readonly limit?: number;
+
+  /** How often the group may start a job, or null for no rate. */
+  @Satisfies((value) => value === null || isObject(value), { type: 'object', nullable: true })
+  @Nested(() => GroupRateDto)
+  readonly rate?: GroupRateDto | null;
+}
+
+/** A group that has waiting jobs, is paused or has an override. */
 export interface GroupStatusDto {
   readonly key: string;
   /** How many jobs wait for a slot. */
@@ -22,6 +34,8 @@ export interface GroupStatusDto {
   readonly oldest_at: number | null;
   /** It is null if the group is waiting only for a free slot. */
   readonly hold: GroupHoldDto | null;
+  /** Present if the group has an override. */
+  readonly override?: GroupOverrideDto;
 }
 
 /** The groups of a queue that have the most waiting jobs, largest first. */
@@ -36,6 +50,13 @@ export interface PausableGroupDto {
   readonly queue: string;
   readonly key: string;
   readonly paused: boolean;
+}
+
+/** A group whose override has just been stored or removed. */
+export interface OverriddenGroupDto {
+  readonly queue: string;
+  readonly key: string;
+  readonly override: GroupOverrideDto | null;
 }
 
 /** The query parameters of `GET /queues/{queue}/groups`. */
@@ -53,7 +74,7 @@ export class ListGroupsQueryDto {
   readonly paused_first?: 'true' | 'false';
 }
 
-/** The query parameters of `POST /queues/{queue}/groups/resume`. */
+/** The query parameter that selects the group to change. */
 export class GroupKeyQueryDto {
   /** The group's key. It is not part of the path, because clients and proxies rewrite segments such as `..` and `%2F`. */
   @IsDefined()

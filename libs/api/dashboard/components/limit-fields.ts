@@ -1,0 +1,39 @@
+// Writes and reads the limits, rates and durations of forms. The server checks the ranges.
+import type { RateDto } from '@orchd/api';
+import { AMBIGUOUS_UNIT } from '../data/schedule-draft.js';
+import { invalidField } from './form.js';
+
+const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+export const NO_LIMIT = 'none';
+
+export function settingText(value: number | RateDto | null): string {
+  if (value === null) return NO_LIMIT;
+  if (typeof value === 'number') return String(value);
+  const [unit, ms] = Object.entries(UNITS).find(([, length]) => value.per_ms % length === 0)!;
+  return `${value.jobs}/${value.per_ms / ms}${unit}`;
+}
+
+/** Returns undefined for an empty field, and null for one that removes the limit. */
+export function parseLimit<T>(field: string, text: string, parse: (field: string, text: string) => T): T | null | undefined {
+  if (text === '') return undefined;
+  return text.toLowerCase() === NO_LIMIT ? null : parse(field, text);
+}
+
+export function parseRate(field: string, text: string): RateDto {
+  const [, jobs, period] = /^(\d+) *\/ *(.+)$/.exec(text) ?? [];
+  if (jobs === undefined || period === undefined) throw invalidField(field, `Write jobs and a period, such as 10/1s, or ${NO_LIMIT}.`);
+  return { jobs: parseCount(field, jobs), per_ms: parseDuration(field, /^\d/.test(period) ? period : `1${period}`) };
+}
+
+/** A longer number could become Infinity, which JSON would send as null, meaning no limit. */
+export function parseCount(field: string, text: string): number {
+  if (!/^\d{1,12}$/.test(text)) throw invalidField(field, 'Write a whole number, such as 10.');
+  return Number(text);
+}
+
+export function parseDuration(field: string, text: string): number {
+  if (/^\d+ *M$/.test(text)) throw invalidField(field, AMBIGUOUS_UNIT);
+  const [, amount, unit] = /^(\d{1,12}) *(ms|s|m|h|d)$/.exec(text.replace(/min$/, 'm')) ?? [];
+  if (unit === undefined) throw invalidField(field, 'Write the time as a whole number and one of the units ms, s, m, h or d.');
+  return Number(amount) * UNITS[unit as keyof typeof UNITS];
+}
