@@ -13,6 +13,7 @@ const DYING = { fail_prob: 1, max_attempts: 1 };
 const HANDLER = `
 export const type = 'import';
 export const groupLimit = 3;
+export const options = { groupKeepSlot: true };
 export async function handle(job, ctx) {
   await ctx.step('login', () => ({ user: 'ada', token: 'hunter2-hunter2' }));
   await ctx.save(42);
@@ -176,7 +177,7 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
 
   it("takes a group's limit from the handler module, and shows steps without their credentials", async () => {
     const id = (await cli('enqueue', 'import', '--max-attempts', '1', '--group', 'acme')).stdout.trim();
-    expect(await jobs.reached(id, 'done')).toMatchObject({ group: { key: 'acme', limit: 3 } });
+    expect(await jobs.reached(id, 'done')).toMatchObject({ group: { key: 'acme', limit: 3, keep_slot: true } });
     expect((await get<SavedPageDto>(`/jobs/${id}/saved?of=steps`)).values).toMatchObject([
       { kind: 'cursor', value: 42 },
       { kind: 'step', name: 'login', value: { token: 'hunter2-hunter2' } },
