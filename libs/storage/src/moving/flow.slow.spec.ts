@@ -1,8 +1,7 @@
 import { migrate, type PlaceSettings } from '../migration.js';
 import type { StorageAdapter } from '../contract/index.js';
-import { describePlaces } from './places.fixture.js';
+import { describePlaces, KINDS } from './places.fixture.js';
 
-const KINDS = ['wal', 'redis', 'postgres'] as const;
 const HOUR_MS = 3_600_000;
 const JOB = { queue: 'default', type: 't', payload: '{}' };
 const CLAIM = { queue: 'default', owner: 'spec', leaseMs: 600_000, limit: 1000 };
