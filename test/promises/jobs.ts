@@ -151,8 +151,10 @@ export const KINDS: Record<string, Kind> = {
   },
   // A parent that enqueues its children. They share its group, so they can only run if the parent releases its slot.
   album: {
-    enqueue: (op) =>
-      op.enqueue({ type: 'album', children: someChildren(op) }, op.chance(0.5) ? { group: { key: op.tenant, limit: 1 } } : {}),
+    enqueue(op) {
+      const group = op.chance(0.5) ? { key: op.tenant, limit: 1, keepSlot: op.chance(0.5) } : undefined;
+      return op.enqueue({ type: 'album', children: someChildren(op) }, { group });
+    },
     async handle(run) {
       run.maySnooze();
       await run.summarize(await run.children());
@@ -300,6 +302,15 @@ export const KINDS: Record<string, Kind> = {
       if (op.chance(0.2)) await op.pause(500).then(() => op.resumeGroup(key));
     },
     handle: (run) => run.step('call', () => run.callApi()),
+  },
+  // A provider limits the open tasks of each customer. A task is open from the first step to the last one.
+  video: {
+    enqueue: (op) => op.enqueueVideos(op.newKey()),
+    async handle(run) {
+      await run.step('submit');
+      await (run.payload.children ? run.children() : run.sleep());
+      await run.step('fetch');
+    },
   },
   // Only `blackout` enqueues these.
   scan: { handle: (run) => run.scan() },

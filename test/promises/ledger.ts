@@ -8,7 +8,7 @@ export interface Delivery {
 }
 
 /** What a call does to its jobs. `update` changes the payload, and `reschedule` changes `runAt`. */
-export type Verb = 'enqueue' | 'signal' | 'pauseGroup' | 'resumeGroup' | (typeof ANY_CHANGE)[number];
+export type Verb = 'enqueue' | 'signal' | 'pauseGroup' | 'resumeGroup' | 'overrideGroup' | (typeof ANY_CHANGE)[number];
 export const ANY_CHANGE = ['cancel', 'retry', 'run', 'update', 'reschedule', 'prioritize', 'delete'] as const;
 
 export interface Request {
@@ -25,8 +25,10 @@ export interface Request {
   readonly vote?: number;
   /** Whether the value of the signal violates its schema. */
   readonly isInvalid?: boolean;
-  /** The key of the group that the call pauses or resumes. */
+  /** The key of the group that the call pauses, resumes or overrides. */
   readonly group?: string;
+  /** The overriding limit. It is absent if the call removes the override. */
+  readonly limit?: number;
   /** A time before which the pause cannot expire. */
   readonly until?: number;
   /** For a bulk action, its filter and options, and the tenant's jobs just before it. */

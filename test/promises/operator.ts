@@ -82,6 +82,14 @@ export const ACTIONS: Record<string, Action> = {
   bulkCancel: (op) => op.bulk('cancel', {}, { children: op.chance(0.3), force: op.chance(0.2) }),
   purge: (op) => op.bulk('delete'),
   purgeOld: (op) => op.bulk('delete', { olderThanMs: 50 }),
+  // A customer's limit is lowered before its videos arrive, and is raised or restored while they wait.
+  async changePlan(op) {
+    const key = op.newKey();
+    await op.overrideGroup(key, 1);
+    await op.enqueueVideos(key);
+    await op.pause(1000);
+    await op.overrideGroup(key, op.random.pick([3, undefined]));
+  },
   // The second edit commits right after the first, whose transaction was open for seconds.
   async editInSlowTransaction(op) {
     const key = op.newKey();
@@ -195,6 +203,18 @@ export class Operator {
 
   resumeGroup(group: string): Promise<void> {
     return this.#call({ verb: 'resumeGroup', group }, () => this.queue.resumeGroup('default', group));
+  }
+
+  overrideGroup(group: string, limit: number | undefined): Promise<void> {
+    return this.#call({ verb: 'overrideGroup', group, limit }, () =>
+      this.queue.overrideGroup('default', group, limit === undefined ? null : { limit }),
+    );
+  }
+
+  async enqueueVideos(key: string): Promise<void> {
+    const waits = [{ sleepMs: 200 }, { children: [{ resultLength: 1, delayMs: 200 }] }];
+    const enqueue = () => this.enqueue({ type: 'video', ...this.random.pick(waits) }, { group: { key, limit: 2, keepSlot: true } });
+    await Promise.all(Array.from({ length: 4 }, enqueue));
   }
 
   /** Makes several calls in a row. If the storage keeps their order, a call does not wait for the previous one, as in a web server. */

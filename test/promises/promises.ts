@@ -1,6 +1,7 @@
 // The promises of the manual, as checks of a ledger. A check yields one case for each time that its promise applied, and skips whatever
 // the manual allows. It must hold for any timing, so it compares epochs and positions in the ledger, and trusts only saved work: a worker
 // that has lost its lease can record anything at any later time.
+import type { JobGroup } from 'orchd';
 import { EXPIRE_AFTER_MS, KINDS, QUOTA, SHIP_ATTEMPTS } from './jobs.js';
 import { ANY_CHANGE, type Call, type Entry, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
 import { HOUR_MS, isFinished, isParked } from './operator.js';
@@ -207,7 +208,21 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
     const grouped = ledger.work.filter(({ group }) => group);
     for (const { group, from } of grouped) {
       const running = grouped.filter((work) => work.group!.key === group!.key && work.from <= from && from < work.to);
-      if (running.length >= group!.limit) yield [running.length === group!.limit, ...running.map(({ job }) => job)];
+      const limit = highestLimit(ledger, group!, from);
+      if (running.length >= limit) yield [running.length === limit, ...running.map(({ job }) => job)];
+    }
+  },
+
+  *'A group with keepSlot never has more workflows in progress than its limit'(ledger) {
+    // A job that was dead or cancelled has given up its slot until its retry.
+    const tasks = ledger.work.flatMap((submit) => {
+      const fetch = submit.step === 'submit' && ledger.work.find(({ job, step }) => job === submit.job && step === 'fetch');
+      return fetch && !isChanged(ledger, submit.job, ['retry']) ? [{ ...submit, to: fetch.to }] : [];
+    });
+    for (const { group, from } of tasks) {
+      const open = tasks.filter((task) => task.group!.key === group!.key && task.from <= from && from < task.to);
+      const limit = highestLimit(ledger, group!, from);
+      if (open.length >= limit) yield [open.length === limit, ...open.map(({ job }) => job)];
     }
   },
 
@@ -487,6 +502,12 @@ function ratedStarts(ledger: Ledger): Map<string, Entry<'started'>[]> {
     if (start.group?.rate) starts.set(start.group.key, [...(starts.get(start.group.key) ?? []), start]);
   }
   return starts;
+}
+
+/** The highest limit that the group can have had before the position `before`. A group's first override precedes its jobs. */
+function highestLimit(ledger: Ledger, group: JobGroup, before: number): number {
+  const calls = ledger.calls.filter((call) => call.verb === 'overrideGroup' && call.group === group.key && call.sent < before);
+  return Math.max(calls[0]?.outcome === 'ok' ? 0 : group.limit, ...calls.map(({ limit }) => limit ?? group.limit));
 }
 
 /** Resuming a group also clears what it has used of its rate. */
