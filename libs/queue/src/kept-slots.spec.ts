@@ -127,6 +127,8 @@ describe('a job that keeps its slot', () => {
     ['delete', 'children', 5, {}],
     ['cancel', 'signal', 1100, {}],
     ['cancel', 'children', 1100, { group: 'acme' }],
+    ['cancel', 'children', 1100, {}],
+    ['delete', 'children', 1100, {}],
   ] as const)('lets no other job of its group start during a bulk %s (%s, %d jobs, %j)', async (action, payload, count, filter) => {
     await start();
     await queue.enqueueMany(videos(count, { payload }));
