@@ -46,12 +46,23 @@ it('takes a lease as soon as it has expired, and makes a second call only then',
 it.each<[string, () => unknown]>([
   ['a sign of an outage', () => [grace.interrupted(), clock.advance(60_000)]],
   ['a failed reap', () => grace.reap(1, { afterOpenMs: 0 }, () => Promise.reject(new Error('down'))).catch(() => clock.advance(60_000))],
+  ["a correction of the server's clock", () => clock.jumpWall(45_000)],
   ['a reap that a frozen server runs late', () => reap({ delayMs: 60_000 })],
 ])('spares the leases that expired after %s, until the server has answered for 15 seconds', async (_, outage) => {
   lease('running', 3000);
   await reap();
   await outage();
   expect(await msUntilReaped('running')).toBe(15_000);
+  expect(grace.isSparing).toBe(false);
+});
+
+it("does not take a reply that was read late for a correction of the server's clock", async () => {
+  await grace.reap(100, { afterOpenMs: 0 }, () => {
+    const at = clock.wallMs();
+    clock.advance(1000);
+    return Promise.resolve({ jobs: 0, at, nextExpiryAt: Infinity });
+  });
+  await reap({ delayMs: 1000 });
   expect(grace.isSparing).toBe(false);
 });
 
