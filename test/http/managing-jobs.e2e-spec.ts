@@ -85,7 +85,7 @@ it('enqueues each row of a report once if the user follows the advice at a subto
     return commandLine(service)('enqueue', 'sale', '--file', file, ...flags);
   };
   const { stderr } = await enqueue(lines);
-  expect(stderr).toMatch(/Do not remove any of those lines.*--from-line 6\n.*line 6: .*Remove it, and any later lines/);
+  expect(stderr).toMatch(/Do not remove any of those lines.*--from-line 6\n.*line 6: .*remove it and any later lines/);
 
   expect(await enqueue(lines.toSpliced(5, 1), '--from-line', '6')).toMatchObject({ code: 0, stdout: 'Enqueued 2 jobs.\n' });
   expect((await service.call<JobPageDto>('GET', '/jobs')).body.jobs).toHaveLength(4);

@@ -6,6 +6,7 @@ const PREFIX = 'ORCHD_';
 const MAX_EDITS = 2;
 /** Two edits turn a name of this length into another word, such as `ORCHD_HOST` into `ORCHD_HOME`. */
 const SHORT_NAME = PREFIX.length + 5;
+const PORT_ADVICE = 'is not an orchd setting. Put the port in ORCHD_REDIS_URL, as in redis://localhost:6380';
 
 export interface KnownVariable {
   readonly name: string;
@@ -34,7 +35,8 @@ export function misspelledVariables(env: NodeJS.ProcessEnv, known: readonly Know
     const [meant] = known
       .filter((setting) => resembles(normalized, setting.name) && !isSet(setting, env))
       .sort((a, b) => edits(normalized, a.name) - edits(normalized, b.name));
-    return meant === undefined ? [] : [{ name, problem: misspellingOf(meant.name) }];
+    if (meant === undefined) return [];
+    return [{ name, problem: normalized === 'ORCHD_REDIS_PORT' ? PORT_ADVICE : misspellingOf(meant.name) }];
   });
 }
 

@@ -17,6 +17,7 @@ describe('createStorage', () => {
   it.each<[object, NodeJS.ProcessEnv, RegExp]>([
     [{}, { ORCHD_STORGE: 'redis' }, /^ORCHD_STORGE: .*resembles ORCHD_STORAGE,/],
     [{ storage: 'postgres' }, { ORCHD_POSTGRES_URI: URL }, /^ORCHD_POSTGRES_URI: (?!.*s3cret)/],
+    [{}, { ORCHD_REDIS_PORT: '6380' }, /^ORCHD_REDIS_PORT: .*Put the port in ORCHD_REDIS_URL/],
     [{}, { ORCHD_ENCRYPTION_KEY: 'key' }, /^ORCHD_ENCRYPTION_KEY: .*ORCHD_ENCRYPTION_KEYS/],
     [{ adapter, encryptionKeys: [] }, { ORCHD_ENCRYPTION_KEY_FILE: 'key' }, /^ORCHD_ENCRYPTION_KEY_FILE: /],
     [{ adapter, encryptionKey: 'key' }, {}, /^encryptionKey: is not an option/],
