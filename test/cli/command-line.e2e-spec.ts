@@ -276,6 +276,14 @@ it('sets the options of a schedule, warns when it drops them, and lists schedule
   expect(JSON.parse((await run('schedules', 'list', '--after', 'user:1', '--json')).stdout)).toMatchObject([{ name: 'user:2' }]);
 });
 
+it('warns when an http schedule stops allowing overlaps because the flag is missing', async () => {
+  const run = speaker(await orchd.shared('--role', 'api'), {});
+  const set = (...flags: string[]) => run('schedules', 'set', 'hook', 'http', '{"url":"http://127.0.0.1/"}', '--cron', '@yearly', ...flags);
+  expect((await set('--overlap', 'allow')).stdout).toContain('--overlap allow');
+  expect((await set()).stderr).toContain('dropped: --overlap allow\n');
+  expect((await set()).stderr + (await set('--overlap', 'allow')).stderr).not.toContain('dropped');
+});
+
 it('warns about input that does not mean what it appears to mean', async () => {
   const service = await orchd.shared();
   const run = speaker(service);

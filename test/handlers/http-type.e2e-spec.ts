@@ -79,6 +79,30 @@ describe('a job of type http', () => {
     }
   });
 
+  it.each(['work', 'read+work'])('retries a run on a remote worker with the scopes %s, which cannot read its whole URL', async (scopes) => {
+    const [admin, token] = ['a-token-with-every-scope', 'the-token-of-a-worker'];
+    const server = await target((n, response) => response.writeHead(n === 1 ? 500 : 200).end());
+    const service = await orchd.shared('--role', 'api', '--api-token', `${admin},worker:${scopes}:${token}`);
+    const operator = await createQueue({
+      storage: 'remote',
+      remoteUrl: service.url,
+      remoteToken: admin,
+      remoteHandlers: [{ type: 'http' }],
+    });
+    try {
+      const request = { type: 'http', payload: { url: `${server.url}?api_key=a-credential` } };
+      await operator.schedules.put('nightly', { ...request, cron: '@yearly' });
+      const { id } = await operator.enqueue({ ...request, id: 'schedule:nightly:2020-01-01T00:00:00.000Z', maxAttempts: 2 });
+      await orchd.start({
+        flags: ['--storage', 'remote', '--remote-url', service.url, '--http-allow', server.host],
+        env: { ORCHD_REMOTE_TOKEN: token },
+      });
+      expect(await operator.waitFor(id)).toMatchObject({ state: 'done', starts: 2 });
+    } finally {
+      await operator.close();
+    }
+  });
+
   it('masks the value of any header that a failed response repeats', async () => {
     const server = await target((_, response) => response.writeHead(403).end('unknown a-credential'));
     const service = await orchd.start({ flags: ['--http-allow', server.host] });

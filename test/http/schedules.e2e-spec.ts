@@ -101,6 +101,15 @@ it('a schedule keeps its options, passes them to its job, and stops after max_ru
   expect(await listAll(service)).toMatchObject([options]);
 });
 
+it('an http schedule skips overlapping runs, unless it allows them or asks for each missed run', async () => {
+  const service = await orchd.start({ flags: ['--role', 'api'] });
+  const hook = { type: 'http', payload: { url: 'http://127.0.0.1/' }, cron: '@yearly' };
+  const requests = [hook, { ...hook, missed: 'none' }, { ...hook, missed: 10 }, { ...hook, overlap: 'allow' }, TICK];
+  const overlaps: unknown[] = [];
+  for (const json of requests) overlaps.push((await put(service, json)).body.overlap);
+  expect(overlaps).toEqual(['skip', 'skip', 'allow', 'allow', undefined]);
+});
+
 it('the list comes in pages, and names can contain dots and colons', async () => {
   const service = await orchd.start({ flags: ['--role', 'api'] });
   for (const name of ['user:2.daily', 'user:1.daily', 'user:3.daily']) await service.call('PUT', `/schedules/${name}`, { json: TICK });
