@@ -44,6 +44,14 @@ describeWithFifo('log output that no listener receives', () => {
     }
   }
 
+  it('masks credentials in every field, and keeps the line valid', async () => {
+    const { log, end } = createLogger({ isTTY: false, fd });
+    log.fatal({ err: Object.assign(new Error('failed'), { cmd: 'curl "https://example.org?pass=s3cret"' }) }, 'Bearer s3cret was rejected');
+    const line: unknown = JSON.parse(await written());
+    await end();
+    expect(line).toMatchObject({ err: { cmd: 'curl "https://example.org?pass=[secret]"' }, msg: 'Bearer [secret] was rejected' });
+  });
+
   it('does not prevent the process from exiting', async () => {
     jest.useFakeTimers({ doNotFake: ['nextTick'] });
     const { log, end } = createLogger({ isTTY: false, fd });

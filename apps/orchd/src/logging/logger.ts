@@ -1,4 +1,5 @@
 import pretty from 'pino-pretty';
+import { maskText } from '@orchd/api/display';
 import type { Clock } from '@orchd/storage';
 import { destination, pino, type DestinationStream, type Logger } from 'pino';
 
@@ -24,7 +25,10 @@ export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: num
   stream.on('error', () => undefined);
   // Pino calls flushSync after a fatal line, which would block the event loop for as long as a full pipe is not read.
   Object.assign(stream, { flushSync: () => undefined });
-  const log = pino({ base: null, timestamp: pino.stdTimeFunctions.isoTime, formatters: { level: (level) => ({ level }) } }, stream);
+  const log = pino(
+    { base: null, timestamp: pino.stdTimeFunctions.isoTime, formatters: { level: (level) => ({ level }) }, hooks: { streamWrite: masked } },
+    stream,
+  );
   let ended: Promise<void> | undefined;
   return {
     log,
@@ -34,6 +38,11 @@ export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: num
       return (ended ??= flush(stream).then(() => stream.destroy()));
     },
   };
+}
+
+/** An uncaught error or a handler module can put a credential in any field. Masking the line as one string could break its escapes. */
+function masked(line: string): string {
+  return `${JSON.stringify(JSON.parse(line, (_, value: unknown) => (typeof value === 'string' ? maskText(value) : value)))}\n`;
 }
 
 type LogStream = NodeJS.EventEmitter & DestinationStream & { end(): void; destroy(): void };

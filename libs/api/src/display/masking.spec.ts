@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import { escapeControls, maskJob, maskText } from './masking.js';
 
 describe('escapeControls', () => {
@@ -54,6 +55,16 @@ describe('maskJob', () => {
       earlier_errors: [{ message: masked }],
       result: { body: masked },
     });
+  });
+
+  it('does not take a string apart for each secret that it lacks', () => {
+    const body = Array.from({ length: 500 }, (_, i) => ({ token: `device-${i}`, title: 'Your order' }));
+    const split = jest.spyOn(String.prototype, 'split');
+    const masked = maskJob({ type: 'http', payload: { body } });
+    const calls = split.mock.calls.length;
+    split.mockRestore();
+    expect(masked.payload.body[499]).toEqual({ token: '[secret]', title: 'Your order' });
+    expect(calls).toBeLessThan(2 * body.length);
   });
 
   it('masks the failure of a cancelled job', () => {

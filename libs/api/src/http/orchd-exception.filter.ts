@@ -1,6 +1,6 @@
 import { Catch, Logger, type ArgumentsHost, type ExceptionFilter } from '@nestjs/common';
 import { JobFailedError, ResultTimeoutError } from '@orchd/queue';
-import { withoutResponses } from '@orchd/queue/internal';
+import { loggable } from '@orchd/queue/internal';
 import { InvalidArgumentError, OrchdError } from '@orchd/storage/core';
 import { isUndecryptable, problemOf } from '@orchd/storage/internal';
 import type { ServerResponse } from 'node:http';
@@ -45,7 +45,7 @@ export class OrchdExceptionFilter implements ExceptionFilter {
 }
 
 function logError({ code, message, stack }: OrchdError): void {
-  logger.error(withoutResponses(`${code}: ${message}`), stack && withoutResponses(stack));
+  logger.error(loggable(`${code}: ${message}`), stack && loggable(stack));
 }
 
 /** Unlike `errorAnswer`, this keeps the application's spelling of fields, and assumes that the client is not an operator. */

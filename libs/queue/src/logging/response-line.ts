@@ -1,9 +1,16 @@
+import { maskText } from './credentials.js';
+
 /** Matches the line that holds the response of a Nest exception in a job's error. */
 const RESPONSE_LINES = /\nResponse: ([{[][^\n]*)/g;
 /** A `code` that is a sentence or an address may be about a person. */
 const CODE = /^[\w.:/-]{1,64}$/;
 
-/** Reduces each response in a message to its `code`. A response can contain personal data, and encryption covers neither logs nor traces. */
+/** Prepares a message for log output or a trace, which encryption does not cover and which more people can read than the job. */
+export function loggable(text: string): string {
+  return maskText(withoutResponses(text));
+}
+
+/** Reduces each response in a message to its `code`, because a response can contain personal data. */
 export function withoutResponses(text: string): string {
   return text.replace(RESPONSE_LINES, (_line, json: string) => {
     const code = codeOf(json);
