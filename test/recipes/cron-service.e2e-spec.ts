@@ -85,8 +85,33 @@ it('calls the application, and posts one notice for a schedule that keeps failin
   const expected: unknown = JSON.parse(guide.section('Notices in a chat').source(0, 'json').replace('ID', id));
   // An id that happens to contain an underscore is quoted as code.
   expect(chat.requests.map(({ body }) => JSON.parse(body.replace(`\`${id}\``, id)) as unknown)).toContainEqual(expected);
-  expect(chat.requests[0]).toMatchObject({ url: '/hooks/s3cret', headers: { 'content-type': 'application/json' } });
+  expect(chat.requests[0]).toMatchObject({
+    url: '/hooks/s3cret',
+    headers: { 'content-type': 'application/json', 'user-agent': expect.stringMatching(/^orchd\//) },
+  });
   expect(JSON.stringify(notices) + service.stdout + service.stderr).not.toContain('s3cret');
+});
+
+it('posts the death of a remote job from a service without workers', async () => {
+  const service = await start(orchd.folder(), { ORCHD_ROLE: 'api', ORCHD_REMOTE_TYPES: 'resize' });
+  await service.call('POST', '/jobs', { json: { id: 'a', type: 'resize', max_attempts: 1 } });
+  const claim = await service.call<{ jobs: { epoch: number }[] }>('POST', '/work/claim', { json: { queue: 'default' } });
+  await service.call('POST', '/work/nack', { json: { id: 'a', epoch: claim.body.jobs[0]!.epoch, message: 'not an image' } });
+  await eventually('the notice', () => chat.requests.length > 0);
+  expect(JSON.parse(chat.requests[0]!.body)).toEqual({ text: 'orchd: the job a (resize) is dead: not an image' });
+});
+
+it('posts a notice before --until-empty exits', async () => {
+  const dataDir = orchd.folder();
+  const api = await start(dataDir, { ORCHD_ROLE: 'api' });
+  await api.call('POST', '/jobs', { json: { type: 'http', payload: { url: `http://${application.host}` } } });
+  await api.stop();
+  application.statuses.push(401);
+  chat.statuses.push(502);
+  await (
+    await start(dataDir, { ORCHD_UNTIL_EMPTY: 'true' })
+  ).exited;
+  expect(chat.requests).toHaveLength(2);
 });
 
 it('warns about a schedule whose host is not allowed, unless other processes run the jobs', async () => {

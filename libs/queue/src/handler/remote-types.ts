@@ -8,10 +8,11 @@ export function assertRemoteTypes(patterns: readonly string[]): void {
   throw new InvalidArgumentError('remoteTypes', 'must list job types, each of which may end in *, such as resize or ml.*');
 }
 
-/** The job types that the `remoteTypes` option lists. */
+/** The job types that run outside the worker pool: those that the `remoteTypes` option lists, and those that the service runs itself. */
 export class RemoteTypes {
   readonly #names = new Set<string>();
   readonly #prefixes: string[] = [];
+  readonly #builtIn = new Set<string>();
 
   add(patterns: readonly string[]): void {
     assertRemoteTypes(patterns);
@@ -21,11 +22,21 @@ export class RemoteTypes {
     }
   }
 
+  /** Adds a type that a worker in this process claims from the storage, without appearing in the process list. */
+  addBuiltIn(type: string): void {
+    this.#builtIn.add(type);
+  }
+
+  isBuiltIn(type: string): boolean {
+    return this.#builtIn.has(type);
+  }
+
+  /** Whether this process expects no remote workers. */
   get isEmpty(): boolean {
     return this.#names.size + this.#prefixes.length === 0;
   }
 
   has(type: string): boolean {
-    return this.#names.has(type) || this.#prefixes.some((prefix) => type.startsWith(prefix));
+    return this.#names.has(type) || this.isBuiltIn(type) || this.#prefixes.some((prefix) => type.startsWith(prefix));
   }
 }

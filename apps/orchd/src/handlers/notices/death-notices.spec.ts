@@ -1,16 +1,21 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
-import { DiscardJob, type Job } from '@orchd/queue';
+import { DiscardJob, type Job, type JobContext } from '@orchd/queue';
 import { createQueue, type Queue } from '@orchd/queue/standalone';
+import { RemoteWorkers } from '@orchd/queue/internal';
+import { OrchdError } from '@orchd/storage';
 import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { NOTICE, postDeathNotices } from './death-notices.js';
+import { DeathNotices } from './death-notices.js';
 import { noticeText } from './notice-text.js';
+import { NOTICE, NOTICE_QUEUE } from './notice-worker.js';
 
-const error = jest.fn();
+const [error, warn] = [jest.fn(), jest.fn()];
 let chat: Server;
 let queue: Queue;
+let notices: DeathNotices;
+let remote: RemoteWorkers;
 let posted: unknown[];
 let answer: (response: ServerResponse) => unknown;
 
@@ -19,15 +24,36 @@ beforeEach(async () => {
   chat = createServer((request, response) => void json(request).then((body) => posted.push(body) && answer(response)));
   await once(chat.listen(0, '127.0.0.1'), 'listening');
   const fail = ({ payload }: Job) => new DiscardJob(String(payload));
-  const log = { debug: () => undefined, warn: () => undefined, error };
-  queue = await createQueue({ storage: 'memory', log, handlers: { mail: fail, sms: fail } });
-  postDeathNotices(queue, queue.registry, new URL(`http://127.0.0.1:${(chat.address() as AddressInfo).port}/s3cret`), 'default');
+  const log = { debug: () => undefined, warn, error };
+  const http = ({ payload }: Job) => new DiscardJob(`redirected to /${(payload as { headers: { tenant: string } }).headers.tenant}`);
+  const handlers = {
+    mail: fail,
+    sms: fail,
+    http,
+    healthy: () => 'ran',
+    busy: (_: Job, { shutdown }: JobContext) => once(shutdown, 'abort'),
+  };
+  queue = await createQueue({ storage: 'memory', log, handlers, queues: { default: { workers: 1, maxActive: 1 } } });
+  const { storage } = queue.internals;
+  const notifyUrl = new URL(`http://127.0.0.1:${(chat.address() as AddressInfo).port}/s3cret`);
+  const queues = [{ name: 'default', workers: null }];
+  notices = new DeathNotices(storage, queue, queue.registry, { notifyUrl, queues, leaseMs: 30_000, shutdownGraceMs: 0 });
+  remote = new RemoteWorkers(storage, queue.registry, queue, queue.workerPool, { log });
+  notices.start(remote.deliveries);
 });
 afterEach(async () => {
+  await stop();
+  await remote.stop();
   await queue.close();
+  jest.restoreAllMocks();
   await once(chat.close(), 'close');
   expect(error).not.toHaveBeenCalled();
 });
+
+function stop(): Promise<void> {
+  notices.onModuleDestroy();
+  return notices.beforeApplicationShutdown();
+}
 
 const next = (event: 'done' | 'failed' | 'dead') => new Promise<Job>((resolve) => queue.on(event, resolve, { type: NOTICE }));
 
@@ -46,8 +72,84 @@ it.each([
 ])('posts only the start of the error %j, even if the job is removed', async (payload, start) => {
   const notice = next('done');
   await queue.enqueue({ id: 'a', type: 'mail', payload, removeOnDead: true });
-  expect(await notice).toMatchObject({ priority: 9, result: { status: 200 } });
+  expect(await notice).toMatchObject({ queue: NOTICE_QUEUE, result: { status: 200 } });
   expect(posted).toEqual([{ text: `orchd: the job a (mail) is dead: ${start}` }]);
+});
+
+it.each([
+  ['curl -H "Authorization: Bearer t0ps3cret" example.org', 'curl -H "Authorization: [secret]" example.org'],
+  ['git clone https://t0ps3cret@example.org/repo', 'git clone https://[secret]@example.org/repo'],
+  ['GET /run?pass=t0ps3cret', 'GET /run?pass=[secret]'],
+])('masks %s in the notice, the chat and the log output', async (payload, masked) => {
+  const notice = next('done');
+  await queue.enqueue({ type: 'mail', payload });
+  expect((await notice).payload).toMatchObject({ error: masked });
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining(masked));
+  expect(JSON.stringify([posted, warn.mock.calls])).not.toContain('t0ps3cret');
+});
+
+it('masks a header of an http job that its error repeats', async () => {
+  const notice = next('done');
+  await queue.enqueue({ type: 'http', payload: { headers: { tenant: 't0ps3cret' } } });
+  expect((await notice).payload).toMatchObject({ error: 'redirected to /[secret]' });
+});
+
+it('posts and masks a notice that 2.0.0 has stored in the first queue', async () => {
+  const notice = next('done');
+  await queue.enqueue({ type: NOTICE, queue: 'default', priority: 9, payload: { id: 'a', type: 'mail', error: 'Bearer t0ps3cret' } });
+  await notice;
+  expect(posted).toEqual([{ text: 'orchd: the job a (mail) is dead: `Bearer ［secret］`' }]);
+});
+
+it('runs other jobs while the chat is silent, and releases the notice at a shutdown', async () => {
+  const isPosted = new Promise((resolve) => (answer = resolve));
+  for (const type of ['mail', 'sms']) await queue.enqueue({ type });
+  await isPosted;
+  expect(await queue.enqueueAndWait({ type: 'healthy' })).toBe('ran');
+  expect(await queue.unserved()).toEqual([]);
+  await stop();
+  const released = { state: 'ready', attempts: 0 };
+  expect((await queue.list({ type: NOTICE })).jobs).toMatchObject([released, released]);
+});
+
+it('posts while every worker is busy and their queue is paused', async () => {
+  const isBusy = new Promise((resolve) => queue.on('started', resolve));
+  await queue.enqueue({ type: 'busy' });
+  await isBusy;
+  await queue.pause('default');
+  const notice = next('done');
+  await die('a', 'mail', '2030-01-01T01:00Z');
+  await notice;
+  expect(posted).toHaveLength(1);
+});
+
+it('outlasts a storage that rejects the notice, its claim and its ack', async () => {
+  const { storage } = queue.internals;
+  await queue.enqueue({ id: 'a', type: 'mail', delayMs: 3_600_000 });
+  jest.spyOn(queue, 'enqueue').mockRejectedValueOnce(new OrchdError('storage_full', 'full'));
+  jest.spyOn(storage, 'claim').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'down'));
+  jest.spyOn(remote.deliveries, 'ack').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'down'));
+  const notice = next('done');
+  await queue.runNow('a');
+  expect(await notice).toMatchObject({ starts: 1 });
+  expect(posted).toHaveLength(1);
+});
+
+it('posts no notice before the time that a busy chat has asked for', async () => {
+  const times: number[] = [];
+  answer = (response) => (times.push(performance.now()) === 1 ? response.writeHead(429, { 'retry-after': '2' }) : response).end();
+  const [failed, done] = [next('failed'), next('done')];
+  for (const type of ['mail', 'sms']) await queue.enqueue({ type });
+  const { runAt, startedAt } = await failed;
+  expect(runAt - startedAt!).toBeGreaterThanOrEqual(2000);
+  await done;
+  expect(times[1]! - times[0]!).toBeGreaterThan(1900);
+});
+
+it('posts nothing for a payload that is not a notice', async () => {
+  const notice = next('failed');
+  await queue.enqueue({ type: NOTICE, queue: NOTICE_QUEUE, payload: '[encrypted]' });
+  expect([(await notice).error!.message, posted]).toEqual([expect.stringContaining('not a notice'), []]);
 });
 
 it('enqueues one notice an hour for each schedule and each type, and none for a notice', async () => {
