@@ -1,4 +1,4 @@
-import { findRoundedInteger } from './rounded-integer.js';
+import { findRoundedInteger, quoteLongIntegers } from './rounded-integer.js';
 
 it.each([
   ['9007199254740993', ''],
@@ -20,9 +20,19 @@ it('handles deep nesting, many escapes and a very long number, and truncates the
   expect(findRoundedInteger(json)?.path).toHaveLength(203);
 });
 
+it.each(['9007199254740992', '-1000000000000000000', '18446744073709551615', '100000000000000000001', `1${'0'.repeat(400)}`])(
+  'quotes %s',
+  (literal) => expect(quoteLongIntegers(`{"a":[${literal}, ${literal}]}`)).toBe(`{"a":["${literal}", "${literal}"]}`),
+);
+
+it.each(['9007199254740991', '100000000000000000000', '1234567890123456789.0', '1234567890123456789E0', '"\\"1234567890123456789"'])(
+  'does not quote %s',
+  (json) => expect(quoteLongIntegers(json)).toBe(json),
+);
+
 const SEED = Number(process.env.ORCHD_TEST_SEED ?? 1);
 
-it(`finds the first integer that a round trip changes in random documents (seed ${SEED})`, () => {
+it(`finds and quotes the integers that a round trip changes in random documents (seed ${SEED})`, () => {
   let state = SEED;
   const between = (low: number, high: number): number => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
@@ -51,7 +61,9 @@ it(`finds the first integer that a round trip changes in random documents (seed 
   for (let round = 0; round < 2000; round++) {
     expected = [];
     const json = value('', 0);
-    JSON.parse(json);
+    const quoted = quoteLongIntegers(json);
+    JSON.parse(quoted);
+    expect([json, findRoundedInteger(quoted), quoted.replaceAll('"', '')]).toEqual([json, undefined, json.replaceAll('"', '')]);
     expect([json, findRoundedInteger(json)]).toEqual([json, expected[0]]);
   }
 });

@@ -90,6 +90,7 @@ CREATE FUNCTION golden.enqueue(type text, payload jsonb DEFAULT NULL::jsonb, que
     AS $_$
 DECLARE
   payload_text text := coalesce(payload::text, 'null');
+  exact_text text := payload_text;
   problem text := CASE
     WHEN type IS NULL THEN 'type: must not be NULL'
     WHEN (octet_length(type) > 128 OR type COLLATE "C" !~ '^[A-Za-z][A-Za-z0-9_.:-]*$') THEN 'type: must match ^[A-Za-z][A-Za-z0-9_.:-]{0,127}$'
@@ -140,6 +141,22 @@ BEGIN
     WHEN EXISTS (SELECT FROM jsonb_each(meta) WHERE (octet_length((value #>> '{}')) > 512 AND length(regexp_replace(left((value #>> '{}'), 513) COLLATE "C", '[' || chr(65536) || '-' || chr(1114111) || ']', '..', 'g')) > 512)) THEN 'meta: must not have values of more than 512 characters'
   END;
   END IF;
+  IF problem IS NULL THEN
+    IF payload @? 'strict $.** ? (@.type() == "number" && @.abs() > 9007199254740991)' THEN
+      exact_text := (
+      SELECT string_agg(CASE
+        WHEN token !~ '^-?[0-9]{16,}$' THEN token
+        WHEN abs(token::numeric) <= 9007199254740991 THEN token
+        WHEN abs(token::numeric) NOT BETWEEN 18446744073709551617 AND 1.7976931348623157e+308 THEN '"' || token || '"'
+        WHEN token::float8::text::numeric = token::numeric THEN token
+        ELSE '"' || token || '"' END, '' ORDER BY place)
+      FROM regexp_matches(payload_text COLLATE "C", $re$"(?:[^"\\]|\\.)*"|[0-9.-]+|[^"0-9.-]+$re$, 'g') WITH ORDINALITY AS found (parts, place),
+        LATERAL (SELECT parts[1] AS token) AS part);
+      problem := CASE
+    WHEN octet_length(exact_text) > 16777216 THEN 'payload: must not exceed 16777216 bytes'
+  END;
+    END IF;
+  END IF;
   IF problem IS NOT NULL THEN
     RAISE invalid_parameter_value USING MESSAGE = 'golden.enqueue: ' || problem;
   END IF;
@@ -163,7 +180,15 @@ BEGIN
     -- A caller may also have spelled out the defaults the first time.
     explicit_hash := 'sql:' || encode(sha256(convert_to((request)::text, 'UTF8')), 'base64');
   END IF;
-  request := jsonb_build_array(request || jsonb_build_object('id', job_id, 'fingerprint', request_hash, 'meta', nullif(meta, '{}')::text));
+  -- The time of the request reaches the holder of the key together with the payload, and counts for its expiry.
+  IF replace_within IS NOT NULL THEN
+    IF (SELECT count(*) FROM jsonb_object_keys(meta)) < 16 THEN
+      meta := coalesce(meta, '{}') || jsonb_build_object('orchd:requested', (micros / 1000)::text);
+    END IF;
+  END IF;
+  -- The digests cover the original text of the payload, as they always have.
+  request := jsonb_build_array(request ||
+    jsonb_build_object('id', job_id, 'payload', exact_text, 'fingerprint', request_hash, 'meta', nullif(meta, '{}')::text));
   insert_kind := CASE WHEN num_nonnulls(group_key, unique_key) > 0 THEN 'composed' WHEN request_hash IS NULL THEN 'new' ELSE 'plain' END;
   IF insert_kind = 'composed' THEN request := jsonb_build_object('jobs', request); END IF;
 
