@@ -173,6 +173,7 @@ it('leaves only the listed kinds of records readable', () => {
   expect([...READABLE_RECORDS].sort()).toEqual([
     'cancelled-run',
     'encryption-key',
+    'global-retention',
     'paused-schedule',
     'process-orders',
     'queue-retention',

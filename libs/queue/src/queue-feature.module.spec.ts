@@ -70,6 +70,11 @@ describe('QueueModule.forFeature', () => {
     expect(await app.get(StorageAdapter).listRecords('queue-retention')).toMatchObject([{ name: 'mail', text: '{"keepDead":1}' }]);
   });
 
+  it('publishes a generous global limit of a pool without workers', async () => {
+    const app = await start(...root(), WorkerPoolModule.forRoot({ workers: 0, keepFinished: 0 }));
+    expect(await app.get(StorageAdapter).listRecords('global-retention')).toMatchObject([{ text: '{"keepFinished":0}' }]);
+  });
+
   it.each(['first', 'last'])('combines declarations that do not contradict each other, with a bare one %s', async (place) => {
     const owner = feature({ name: 'mail', workers: 4, keepDead: 1, defaults: { maxAttempts: 2 } });
     const features = [feature({ name: 'mail' }), owner, feature({ name: 'mail', rate, keepDead: 1, defaults: { priority: 1 } })];

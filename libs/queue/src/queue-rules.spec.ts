@@ -3,6 +3,7 @@ import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { defineJob } from './handler/define-job.js';
 import type { JobRequest } from './job/job-request.js';
+import { RemoteWorkers } from './remote-workers/remote-workers.js';
 import { createQueue, type CreateQueueOptions, type Queue } from './standalone/create-queue.js';
 import { FaultyStorage, turns } from './worker-pool/pool.fixture.js';
 
@@ -143,6 +144,78 @@ describe('the retention of a queue', () => {
   it.each([{}, undefined])('is rejected by name on a storage that cannot apply it, with the handlers %j', async (handlers) => {
     const started = start({ adapter: new FaultyStorage(), handlers, queues: { mail: { keepDead: 1 } } });
     await expect(started).rejects.toMatchObject({ code: 'invalid_argument', field: 'queues.mail.keepDead' });
+  });
+});
+
+describe('a global limit above the default', () => {
+  const WEEK = { keepFinishedMs: 7 * 24 * HOUR_MS };
+
+  async function finish(id: string): Promise<void> {
+    await storage.enqueue([{ id, queue: 'mail', type: 'unhandled', payload: 'null' }]);
+    await storage.cancel(id);
+  }
+
+  it.each([{}, undefined])('applies in other processes until its own has been gone for a day (handlers: %j)', async (handlers) => {
+    const application = await start({ handlers, ...WEEK });
+    await start({ handlers: {}, queues: { mail: { keepDead: 1 } } });
+    await finish('a');
+    await pass(HOUR_MS, 48);
+    await application.close();
+    await pass(HOUR_MS, 23);
+    expect(await storedIds()).toEqual(['a']);
+    await pass(HOUR_MS, 2);
+    expect(await storedIds()).toEqual([]);
+  });
+
+  it.each<[CreateQueueOptions, object]>([
+    [{}, { ...WEEK, keepFinished: 0 }],
+    [{ keepFinishedMs: 24 * HOUR_MS }, { keepFinishedMs: 24 * HOUR_MS, keepFinished: 0 }],
+    [{ keepFinished: 100_000 }, { ...WEEK, keepFinished: 100_000 }],
+  ])('yields only to a more generous or an explicit one: a process with %j prunes by %j', async (own, policy) => {
+    for (const limits of [
+      { ...WEEK, keepFinished: 200_000 },
+      { keepFinishedMs: 48 * HOUR_MS, keepFinished: 0 },
+    ])
+      await start(limits);
+    const prune = jest.spyOn(storage, 'prune');
+    await start({ handlers: {}, ...own });
+    await pass(2000);
+    expect(prune).toHaveBeenLastCalledWith(expect.objectContaining(policy));
+  });
+
+  it('is the only kind of global limit that is stored', async () => {
+    await start({ handlers: {}, keepFinishedMs: 1000, keepFinished: 100_000 });
+    await start({ handlers: {}, ...WEEK });
+    expect(await storage.listRecords('global-retention')).toMatchObject([
+      { name: 'keepFinishedMs-604800000', text: '{"keepFinishedMs":604800000}' },
+    ]);
+  });
+
+  it('does not stop the pruning of a full storage, and is stored as soon as there is room', async () => {
+    const failing = jest.spyOn(storage, 'changeRecord').mockRejectedValue(new Error('full'));
+    await start({ handlers: {}, ...WEEK, keepDead: 1 });
+    await bury('mail-1', 'mail-2');
+    await pass(2000);
+    expect(await storedIds()).toEqual(['mail-2']);
+    failing.mockRestore();
+    await pass(2000);
+    expect(await storage.listRecords('global-retention')).toHaveLength(1);
+  });
+
+  it('stops the pruning of a process that depends on its record if that is damaged', async () => {
+    await start({ handlers: {} });
+    await storage.changeRecord({ kind: 'global-retention', name: 'keepFinishedMs-0', text: '{' });
+    await finish('a');
+    await pass(HOUR_MS, 25);
+    expect(await storedIds()).toEqual(['a']);
+  });
+
+  it('is stored by a process that waits for its first remote worker', async () => {
+    const queue = await start({});
+    const workers = new RemoteWorkers(storage, queue.registry, queue, null, WEEK);
+    workers.start();
+    await workers.stop();
+    expect(await storage.listRecords('global-retention')).toHaveLength(1);
   });
 });
 

@@ -7,6 +7,7 @@ const text = '{"workers":2}';
 it.each<[string, unknown]>([
   ['queue-settings', text],
   ['queue-retention', text],
+  ['global-retention', text],
   ['paused-schedule', text],
   ['process', expect.stringMatching(/^enc1/)],
 ])('stores a record of the kind %s as plain text only if it must outlive its key', async (kind, stored) => {
