@@ -1,5 +1,5 @@
 // Start the service with `--handlers examples/handlers`, then POST /jobs {"type":"text.count","payload":{"text":"one two two"}}.
-// The handler runs in a thread, so counting a long text does not block other work.
+// The handler runs in a child process, so counting a long text does not block other work.
 export const type = 'text.count';
 export const options = { timeoutMs: 60_000, heartbeatTimeoutMs: 5000 };
 

@@ -15,7 +15,7 @@ function writeHandlers(folder: string): void {
     join(folder, 'process.mjs'),
     `export const type = 'process'; export const options = { runIn: 'process', recycleAfter: 1 }; ${handle}`,
   );
-  writeFileSync(join(folder, 'thread.mjs'), `export const type = 'thread'; ${handle}`);
+  writeFileSync(join(folder, 'thread.mjs'), `export const type = 'thread'; export const options = { runIn: 'thread' }; ${handle}`);
 }
 
 it.each(['stopped', 'gone'])(

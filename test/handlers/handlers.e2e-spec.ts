@@ -26,14 +26,14 @@ async function enqueue(
 }
 
 describe('--handlers', () => {
-  it('runs the example in a thread of the service', async () => {
+  it('runs the example in a child process of the service', async () => {
     const service = await orchd.start({ flags: ['--handlers', EXAMPLES] });
     const job = await enqueue(new JobClient(service), service, 'text.count', { text: 'One two, two' });
     expect(job).toMatchObject({ result: { words: 3, counts: { one: 1, two: 2 } } });
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('runs handlers in at most --threads threads, and for at most --timeout-ms', async () => {
+  it('runs handlers in at most --threads processes, and for at most --timeout-ms', async () => {
     const folder = folderWith({ 'hang.mjs': `export const type = 'hang'; export const handle = () => new Promise(() => {});` });
     const service = await orchd.start({ flags: ['--handlers', folder, '--threads', '1', '--timeout-ms', '1s', '--max-attempts', '1'] });
     const client = new JobClient(service);
@@ -44,7 +44,7 @@ describe('--handlers', () => {
   });
 
   it('uses the valid modules of a directory, and logs one line for each invalid one', async () => {
-    const good = `export const type = 'good'; export const handle = async () => (await import('node:worker_threads')).isMainThread;`;
+    const good = `export const type = 'good'; export const handle = () => process.ppid;`;
     const service = await orchd.start({
       flags: ['--handlers'].concat(
         folderWith({
@@ -70,7 +70,7 @@ describe('--handlers', () => {
       ),
     });
     const client = new JobClient(service);
-    expect(await enqueue(client, service, 'good', null)).toMatchObject({ result: false });
+    expect(await enqueue(client, service, 'good', null)).toMatchObject({ result: service.pid });
     expect(await enqueue(client, service, 'common', { a: 1 })).toMatchObject({ result: { a: 1 } });
     expect(await service.post('/jobs', { type: 'odd' })).toMatchObject({ status: 400, body: { fields: { type: expect.anything() } } });
 
@@ -117,7 +117,7 @@ describe('--handlers', () => {
 
   it('slows down a thread that prints a lot, so that no output piles up in memory and no line is torn', async () => {
     const lines = 20_000;
-    const source = `export const type = 'printer';
+    const source = `export const type = 'printer', options = { runIn: 'thread' };
       export const handle = (job, ctx) => { for (let i = 0; i < ${lines}; i++) { console.log('x'.repeat(500)); ctx.heartbeat(); } return process.stdout.writableLength; }`;
     const service = await orchd.start({ flags: ['--handlers', folderWith({ 'printer.mjs': source })] });
     expect(await enqueue(new JobClient(service), service, 'printer', null)).toMatchObject({ result: 0 });
@@ -132,7 +132,7 @@ describe('--handlers', () => {
     const fifo = join(orchd.folder(), 'fifo');
     execFileSync('mkfifo', [fifo]);
     const body = `ctx.log('in'); readFileSync(${JSON.stringify(fifo)});`;
-    const source = `import { readFileSync } from 'node:fs'; export const type = 'stuck'; export const handle = (job, ctx) => { ${body} };`;
+    const source = `import { readFileSync } from 'node:fs'; export const type = 'stuck', options = { runIn: 'thread' }; export const handle = (job, ctx) => { ${body} };`;
     writeFileSync(join(folder, 'stuck.mjs'), source);
     const service = await orchd.start({ dataDir, flags: ['--handlers', folder, '--shutdown-grace-ms', '0'] });
     const client = new JobClient(service);

@@ -9,7 +9,7 @@ import { REDIS, RedisFixture } from '../harness/redis.js';
 
 const orchd = new ServiceFixture();
 
-/** It runs in a thread, and keeps sending until the test creates the file in its payload. */
+/** It runs in a child process, and keeps sending until the test creates the file in its payload. */
 const HANDLER = `
 import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';

@@ -112,7 +112,7 @@ describe('a project without Nest, pg and ioredis', () => {
     await withNext('start', async (greet) => expect(await greet()).toBe('Hello, Ada'));
   });
 
-  it('runs the API and a thread handler from the files that Next.js deploys', async () => {
+  it('runs the API and a handler file from the files that Next.js deploys', async () => {
     const deployed = install.emptyFolder('traced');
     await deployTraced(cwd, deployed);
     expect(await run(deployed, process.execPath, 'traced.mjs')).toBe('42 200 200 200\n');
@@ -130,7 +130,7 @@ describe('a project without Nest, pg and ioredis', () => {
   });
 });
 
-it.each(['project', 'monorepo'])('a thread handler runs with nest start --webpack in a %s', async (layout) => {
+it.each(['project', 'monorepo'])('a handler file runs with nest start --webpack in a %s', async (layout) => {
   const cwd = install.emptyFolder(`webpack-${layout}`);
   writeWebpackProject(cwd, layout === 'monorepo');
   symlinkSync(join((await nestProject('Nest 11')).cwd, 'node_modules'), join(cwd, 'node_modules'));

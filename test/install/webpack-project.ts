@@ -28,7 +28,7 @@ void main();
 `;
 
 /**
- * Writes a CommonJS Nest project with the thread handler and the webpack configuration that the manual describes. It needs the packages of
+ * Writes a CommonJS Nest project with the handler file and the webpack configuration that the manual describes. It needs the packages of
  * Nest 11.
  */
 export function writeWebpackProject(directory: string, isMonorepo: boolean): void {

@@ -30,7 +30,7 @@ function runCommand() {
 async function runSandboxes() {
   writeFileSync('handler.mjs', HANDLER);
   const module = pathToFileURL('handler.mjs');
-  const queue = await createQueue({ dataDir: 'sandboxes', handlers: { thread: { module }, process: { module, runIn: 'process' } } });
+  const queue = await createQueue({ dataDir: 'sandboxes', handlers: { thread: { module, runIn: 'thread' }, process: { module } } });
   assert.deepEqual(await queue.enqueueAndWait({ type: 'thread' }), { pid: process.pid, isMainThread: false });
   const { pid } = await queue.enqueueAndWait({ type: 'process' });
   await queue.close();

@@ -90,7 +90,7 @@ async function drain(handler) {
 const PATHS = {
   'an inline handler': () => roundTrip(echo),
   'a batch handler': () => roundTrip({ batch: { size: 4, waitMs: 100 }, handleBatch: (jobs) => jobs.map(echo) }, 4),
-  'a thread': () => roundTrip(ECHO),
+  'a thread': () => roundTrip({ module: ECHO, runIn: 'thread' }),
   'a process': () => roundTrip({ module: ECHO, runIn: 'process' }),
 
   async 'listeners and watches'() {

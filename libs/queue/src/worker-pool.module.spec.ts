@@ -209,7 +209,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     @JobHandler('photo.resize', { module })
     class Resize {}
     const app = await application({ imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot()], providers: [Resize] });
-    expect(app.get(HandlerRegistry).get('photo.resize')).toMatchObject({ target: module, runIn: 'thread' });
+    expect(app.get(HandlerRegistry).get('photo.resize')).toMatchObject({ target: module, runIn: 'process' });
   });
 
   it.each([
