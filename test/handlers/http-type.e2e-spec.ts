@@ -2,9 +2,10 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { gzipSync } from 'node:zlib';
 import { createQueue } from 'orchd';
 import { Certificates } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
-import { JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
 const orchd = new ServiceFixture();
 const servers: Server[] = [];
@@ -202,6 +203,26 @@ describe('a job of type http', () => {
     const one = await orchd.start({ flags: ['--http-allow', start.host] });
     expect(await run(one, request, 'dead')).toMatchObject({ error: { code: 'discarded' }, starts: 1 });
     expect(end.seen).toHaveLength(1);
+  });
+
+  it('returns to the queue if its script outlasts the grace period of a shutdown', async () => {
+    const server = await target((n, response) => {
+      if (n > 1) {
+        response.writeHead(200, { 'content-encoding': 'gzip' }).end(gzipSync('finished'));
+        return;
+      }
+      const printing = setInterval(() => response.write('x'.repeat(20_000)), 50);
+      response.once('close', () => clearInterval(printing));
+    });
+    const options = { dataDir: orchd.folder(), flags: ['--http-allow', server.host, '--shutdown-grace-ms', '1000'] };
+    const before = await orchd.start(options);
+    const id = await new JobClient(before).accepted({ type: 'http', payload: { url: server.url } });
+    await eventually('the request', () => server.seen.length > 0);
+    await before.stop();
+    expect(await new JobClient(await orchd.start(options)).reached(id, 'done')).toMatchObject({
+      attempts: 0,
+      result: { body: 'finished' },
+    });
   });
 
   it('cannot connect to a host that is not on the allowlist', async () => {
