@@ -191,7 +191,7 @@ it('wraps every method of the contract that is not listed as free of application
     [
       ...['release', 'requeue', 'reap', 'refund', 'readyDueJobs', 'deleteJob', 'prune', 'bareJobs', 'wallTime'],
       ...['counts', 'queues', 'queueStates', 'backlog', 'pendingJobs', 'groups'],
-      ...['pause', 'resume', 'isPaused', 'pauseGroup', 'resumeGroup'],
+      ...['pause', 'resume', 'isPaused', 'pauseGroup', 'resumeGroup', 'overrideGroup'],
     ].sort(),
   );
 });
