@@ -25,12 +25,35 @@ describe('maskText', () => {
     ['sent Cookie: a=1; b=2\nand more', 'sent Cookie: [secret]\nand more'],
     ['{"x-api-key":"k1","accept":"*/*"}', '{"x-api-key":"[secret]","accept":"*/*"}'],
     ['Bearer abc.def-1 has expired', 'Bearer [secret] has expired'],
+    ['PGPASSWORD=a&b AWS_SECRET_ACCESS_KEY=c/d pg_dump', 'PGPASSWORD=[secret] AWS_SECRET_ACCESS_KEY=[secret] pg_dump'],
+    [`psql "host=db password=pw" --api-key='a b' -c "x"`, 'psql "host=db password=[secret]" --api-key=[secret] -c "x"'],
+    ['Server=db;Pwd=pw', 'Server=db;Pwd=[secret]'],
   ])('masks %j', (text, masked) => expect(maskText(text)).toBe(masked));
 
-  it.each(['duplicate key: 5', 'Basic authentication failed', 'https://example.org:8080/?author=me&keyword=x', 'mail to a@example.org'])(
-    'keeps %j',
-    (text) => expect(maskText(text)).toBe(text),
-  );
+  it.each([
+    ['vercel --token abc deploy', 'vercel --token [secret] deploy'],
+    ['curl -u me:pw --user "me:p w" example.org', 'curl -u me:[secret] --user "me:[secret]" example.org'],
+    ['mysqldump -u root -ppw shop && mkdir -p out', 'mysqldump -u root -p[secret] shop && mkdir -p out'],
+    ['redis-cli -h db -a pw save', 'redis-cli -h db -a [secret] save'],
+    ['sshpass -p "p w" ssh -p 22 db', 'sshpass -p [secret] ssh -p 22 db'],
+    [`curl -d '{"password": "p w","user":"me"}'`, `curl -d '{"password": "[secret]","user":"me"}'`],
+    ['curl -d "{\\"token\\":\\"abc\\"}"', 'curl -d "{\\"token\\":\\"[secret]\\"}"'],
+    ['psql --no-password -p 5432 --password-file pw.txt', 'psql --no-password -p 5432 --password-file pw.txt'],
+    ['redis-cli -u redis://db:6379', 'redis-cli -u redis://db:6379'],
+  ])('masks the arguments of the failed command %s', (command, masked) => {
+    const error = (line: string): string => `Command failed: ${line}\nthe option --token is required`;
+    expect(maskText(error(command))).toBe(error(masked));
+    expect(maskText(error(masked))).toBe(error(masked));
+  });
+
+  it.each([
+    'key=7.csv max_tokens=5 bypass=1',
+    'Response: {"password":"tooShort"}',
+    'duplicate key: 5',
+    'Basic authentication failed',
+    'https://example.org:8080/?author=me&keyword=x',
+    'mail to a@example.org',
+  ])('keeps %j', (text) => expect(maskText(text)).toBe(text));
 });
 
 describe('maskJob', () => {
