@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { DeathNotices } from './death-notices.js';
 import { noticeText } from './notice-text.js';
 import { NOTICE, NOTICE_QUEUE } from './notice-worker.js';
@@ -86,6 +87,20 @@ it.each([
   expect((await notice).payload).toMatchObject({ error: masked });
   expect(warn).toHaveBeenCalledWith(expect.stringContaining(masked));
   expect(JSON.stringify([posted, warn.mock.calls])).not.toContain('t0ps3cret');
+});
+
+it('does not list its worker as a process', async () => {
+  const notice = next('done');
+  await queue.enqueue({ type: 'mail' });
+  await notice;
+  // Workers are listed periodically, so the one that settles later shows that the list is up to date.
+  queue.registry.remoteTypes.add(['resize']);
+  await queue.enqueue({ type: 'resize', queue: 'other' });
+  const [job] = await queue.internals.storage.claim({ queue: 'other', limit: 1, owner: 'later', leaseMs: 30_000, waitMs: 0 });
+  await remote.deliveries.ack(job!);
+  const listed = async () => (await queue.fleet.processes()).filter(({ pid }) => pid === null).map(({ id }) => id);
+  while (!(await listed()).includes('later')) await sleep(20);
+  expect(await listed()).toEqual(['later']);
 });
 
 it('masks a header of an http job that its error repeats', async () => {

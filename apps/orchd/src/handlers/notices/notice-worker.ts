@@ -28,7 +28,8 @@ interface NoticeWorkerOptions {
  */
 export class NoticeWorker {
   readonly #log = new Logger(NoticeWorker.name);
-  readonly #owner = `${hostname()}.${process.pid}.notices`;
+  /** The space keeps this worker out of the process list. */
+  readonly #owner = `${hostname()}.${process.pid} (notices)`;
 
   constructor(
     private readonly storage: StorageAdapter,
