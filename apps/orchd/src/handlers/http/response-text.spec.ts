@@ -27,6 +27,7 @@ it.each([
   { 'content-encoding': 'gzip' },
   { 'content-encoding': 'compress' },
   { 'content-type': 'text/plain; charset=unknown' },
+  { 'content-type': 'text/plain; charset=US-ASCII' },
   { 'content-type': 'text/plain; charset=hz-gb-2312' },
 ])('reads a body as UTF-8 with the headers %j', async (headers) => {
   const text = `<meta charset="shift_jis"> ${TEXT}`;
