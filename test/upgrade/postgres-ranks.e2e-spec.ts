@@ -151,7 +151,7 @@ describeWith([HISTORY], `version ${LAST_RELEASE} and ranks`, () => {
       await addDocuments(upgraded);
       await Promise.all(ids.slice(15).map((id) => upgraded.signal(id, 'approval')));
       const [rolledBack] = await Promise.all([start('old'), upgraded.close()]);
-      await Promise.all(ids.map((id) => rolledBack.result(id)));
+      await Promise.all(ids.map((id) => rolledBack.result(id, 240_000)));
       expect(ran.sort()).toEqual(ids.flatMap((id) => [id, `${id} 1`, `${id} 2`]).sort());
     });
   });

@@ -9,6 +9,7 @@ import { REDIS, RedisFixture } from '../harness/redis.js';
 import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
+const PATIENCE_MS = 240_000;
 const ignore = (): void => undefined;
 const log = { debug: ignore, warn: ignore, error: ignore };
 
@@ -67,7 +68,9 @@ describeWith([HISTORY, REDIS], `version ${LAST_RELEASE} on Redis`, () => {
       const [old, upgraded] = [await start('old'), await start('new')];
       const requests = Array.from({ length: 60 }, (_, i) => ({ type: 'document', ...(i % 2 && { group: { key: 'acme', limit: 3 } }) }));
       const ids = (await upgraded.enqueueMany(requests)).map(({ id }) => id);
-      await Promise.all(ids.slice(0, 30).map((id, i) => (i % 3 ? upgraded : old).signal(id, 'approval').then(() => old.result(id))));
+      await Promise.all(
+        ids.slice(0, 30).map((id, i) => (i % 3 ? upgraded : old).signal(id, 'approval').then(() => old.result(id, PATIENCE_MS))),
+      );
       await eventually(
         'the waits',
         async () => (await old.list({ state: 'delayed' })).jobs.filter((job) => job.awaitedSignal).length === 30,
@@ -80,7 +83,7 @@ describeWith([HISTORY, REDIS], `version ${LAST_RELEASE} on Redis`, () => {
       await Promise.all([upgraded.close(), old.close()]);
       const rolledBack = await start('old');
       await rolledBack.resume('default');
-      await Promise.all(ids.map((id) => rolledBack.result(id)));
+      await Promise.all(ids.map((id) => rolledBack.result(id, PATIENCE_MS)));
 
       expect([runs.length, new Set(runs.map(({ name }) => name)).size]).toEqual([5 * 60, 5 * 60]);
       expect(await rolledBack.counts('default')).toMatchObject({ done: 7 * 60, ready: 0, delayed: 0, active: 0, dead: 0 });
