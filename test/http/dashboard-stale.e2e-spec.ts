@@ -51,10 +51,11 @@ describeWith([CHROMIUM], 'a dashboard that shows an outdated job', () => {
     const { jobs, page } = await openWithDeadJob('jobs?job=a');
     await page.click('article.job >> text=Delete…');
     await page.locator('dialog[open]').waitFor();
-    await page.route('**/*', (route) => route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'The token is wrong.' } }));
+    const isApi = ({ pathname }: URL) => !pathname.startsWith('/dashboard');
+    await page.route(isApi, (route) => route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'The token is wrong.' } }));
     await page.locator('[name=token]').waitFor();
     expect(await page.locator('dialog[open]').count()).toBe(0);
-    await page.unroute('**/*');
+    await page.unroute(isApi);
     await page.fill('[name=token]', 'another');
     await page.keyboard.press('Enter');
     await page.locator('article.job').waitFor();
