@@ -26,7 +26,7 @@ function defineTests(place: () => ServiceOptions): void {
 
     const { epoch } = await die('stale', 'single');
     const current = await dieAgain('stale');
-    for (const seen of [`state=dead&epoch=${epoch}`, 'state=delayed,ready']) {
+    for (const seen of [`state=dead&epoch=${epoch}`, 'state=delayed,ready', 'retrying=true']) {
       const responses = [await mine.call('PATCH', `/jobs/stale?${seen}`, { json: { priority: 9 } })];
       for (const action of ['retry?', 'run?', 'cancel?', 'cancel?dead=true&', 'delete?', 'start-over?', 'signals/go?'])
         responses.push(await mine.post(`/jobs/stale/${action}${seen}`));
