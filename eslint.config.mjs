@@ -50,6 +50,20 @@ export default defineConfig(
     },
   },
   {
+    // A client's own clock can be minutes away from the clock that made the timestamps in a response.
+    files: ['libs/api/dashboard/**/*.ts', 'libs/api/src/{display,problems}/**/*.ts', 'apps/orchd/src/client/**/*.ts'],
+    ignores: ['**/*.spec.ts', 'libs/api/src/display/service-clock.ts'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        {
+          selector: 'MemberExpression[object.name="Date"][property.name="now"], NewExpression[callee.name="Date"][arguments.length=0]',
+          message: 'Use serviceClock.now() to compare with a timestamp, or performance.now() to measure a duration.',
+        },
+      ],
+    },
+  },
+  {
     // Nest modules are classes without members.
     files: ['**/*.module.ts'],
     rules: { '@typescript-eslint/no-extraneous-class': 'off' },

@@ -1,3 +1,11 @@
+const SLOW_MS = 3000;
+
+/** Calls `onSlow` if a refresh takes 3 seconds. A hung service must not keep its all-clear until the requests time out. */
+export function reportIfSlow<T>(refresh: Promise<T>, onSlow: () => void): Promise<T> {
+  const timer = setTimeout(onSlow, SLOW_MS);
+  return refresh.finally(() => clearTimeout(timer));
+}
+
 /** Tracks the requests of one refresh of the facts, so that a failed request never looks like good news. */
 export class Refresh {
   /** The errors of the requests that have failed so far. */

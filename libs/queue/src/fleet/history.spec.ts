@@ -122,6 +122,7 @@ it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type'
     true,
   ]);
   expect([p50Ms[i - 1], known[i - 1]]).toEqual([null, false]);
+  expect(activity).toMatchObject({ knownFrom: Date.UTC(2026, 0, 1), allQueues: ['bulk', 'default'], allTypes: ['mail', 'report'] });
 });
 
 it('keeps the endings and the mean in the sums, and leaves runs without a stored time out of the mean', async () => {
