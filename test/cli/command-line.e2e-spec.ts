@@ -185,9 +185,7 @@ it('overrides one value of a group at a time, lists the override and resets it',
   const set = (...flags: string[]) => run('groups', 'set', 'default', 'a/b', ...flags);
   expect(await set()).toMatchObject({ code: 78, stderr: expect.stringContaining('--limit and --rate') as unknown });
   await set('--limit', '10');
-  expect((await set('--rate', '60/1m')).stdout).toBe(
-    'The group a/b in default has an override: at most 10 at a time and 60 per 60000 ms.\n',
-  );
+  expect((await set('--rate', '60/1m')).stdout).toBe('The group a/b in default has an override: at most 10 at a time and 60 per 1 min.\n');
   await set('--rate', 'none');
   expect((await run('groups', 'list', 'default')).stdout).toMatch(/OVERRIDE\na\/b +0 +- +0 +- +at most 10 at a time and no rate\n$/);
   expect((await run('groups', 'reset', 'default', 'a/b')).stdout).toBe('The group a/b in default has no override.\n');
@@ -230,7 +228,7 @@ it('sends a signal, once per key', async () => {
   const service = await orchd.start();
   const run = speaker(service, {});
   await service.call('POST', '/jobs', { json: { id: 'a', type: 'simulated', payload: {}, delay_ms: 3_600_000 } });
-  expect(await run('jobs', 'signal', 'a', 'go', '--key', 'a "b"')).toMatchObject({ code: 0, stdout: 'Sent the signal go to job a.\n' });
+  expect(await run('jobs', 'signal', 'a', 'go', '--key', 'a "b"')).toMatchObject({ code: 0, stdout: 'Stored the signal go for job a.\n' });
   expect(await run('jobs', 'signal', 'a', 'go', 'false', '--key', 'a "b"')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('already has'),

@@ -120,7 +120,7 @@ describeWith([CHROMIUM], 'a job with concurrent waits', () => {
     await entry(id, 'finance', 'done');
     await holdInPoll(id);
     await page.click('dialog >> text="Send signal"');
-    await page.locator('text=Sent the signal legal').waitFor();
+    await page.locator('text=Stored the signal legal').waitFor();
 
     await row(page, 'eu').getByText('Stop waiting…').click();
     expect(await page.innerText('dialog p')).toContain('The wait "eu" finishes now, without the results of 1 open child.');

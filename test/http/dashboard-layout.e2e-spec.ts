@@ -58,6 +58,7 @@ const FULL: Screen[] = [
   dialog('Group limits', `groups?queue=${QUEUE}`, press('Limits…')),
   dialog('Edit schedule', 'schedules', press('Edit…')),
   dialog('Delete schedule', 'schedules', press('Edit…'), press('Delete…', 'dialog')),
+  dialog('Edit payload', `jobs?retrying=true&type=${TYPE}`, '.jobs tbody a', press('Edit payload', 'article')),
   inPanel('done', 'Run again'),
   inPanel('done', 'Delete…'),
   inPanel('dead', 'Edit and retry'),
@@ -148,6 +149,20 @@ describeWith([CHROMIUM], 'the layout of the dashboard', () => {
         expect(await faultsOf(page, `${content} ${name}`)).toEqual([]);
       },
     );
+
+    if (screens === FULL)
+      it.each([
+        ['schedules', '.lead a:text-is("InvoiceReminders")'],
+        ['overview', '.types a:text-is("SendInvoiceReminder")'],
+      ])('keeps an ordinary name on one line in %s', async (address, name) => {
+        const { page } = await open(`${url}/dashboard#/${address}`);
+        await page.waitForSelector(name);
+        for (const width of [340, 760]) {
+          await page.setViewportSize({ width, height: 800 });
+          expect((await page.locator(name).boundingBox())!.height).toBeLessThan(25);
+          expect(await page.evaluate(MEASURE)).toEqual([]);
+        }
+      });
 
     it.each(FAILURES)('fits the %s screen', async (name, status, code, text) => {
       const { page } = await open(`${url}/dashboard`);

@@ -23,6 +23,7 @@ const handlers = [
     if (payload.does === 'dead' || payload.does === 'orphan') throw new Error(`503 from ${long('https', 300)}`);
     return payload;
   }),
+  defineJob('SendInvoiceReminder', { queue: QUEUE }).handler(() => null),
   defineJob(long('undo'), { queue: QUEUE, maxAttempts: 1 }).handler(() => Promise.reject(new Error('declined')), {
     cancelOnFailure: true,
     onCancel: ({ payload: hangs }) => hangs && once(process, 'disconnect'),
@@ -44,12 +45,18 @@ async function fill(queue) {
     ...['running', 'parked'].map((id) => ({ ...request(id), id: long(id), group })),
     ...['undone', 'cleaning'].map((id) => ({ type: long('undo'), id: long(id), payload: id === 'cleaning' })),
     { type: TYPE, queue: IDLE_QUEUE },
+    { type: 'SendInvoiceReminder' },
   ]);
   await queue.schedules.put(long('nightly', 94), {
     type: TYPE,
     payload: {},
     cron: '0 3 * * *',
     timeZone: 'America/Argentina/Buenos_Aires',
+  });
+  await queue.schedules.put('InvoiceReminders', {
+    type: TYPE,
+    payload: {},
+    cron: `${Array.from({ length: 30 }, (_, i) => 2 * i).join()} 3 1,8,15,22 JAN,APR,JUL,OCT *`,
   });
   while ((await queue.get(long('orphan'))).state !== 'dead') await setTimeout(20);
 }

@@ -45,8 +45,9 @@ export async function findJobs(address: Address, shown: Found, report: (found: F
     for (;;) {
       const { exact = [], ...page } = merged ?? (await fetchPage(from, PAGE_SIZE - jobs.length));
       jobs = distinct([...jobs, ...exact, ...page.jobs]);
-      // After a direct hit on an ID or a key, scanning every other job would rarely find more.
-      const isSearching = merged === null && page.next_cursor !== null && jobs.length < PAGE_SIZE && exact.length === 0;
+      // Only an ID that orchd has generated stops the scan. A key or a custom ID, such as an order number, is often in other jobs' meta too.
+      const isIdentified = exact.some(({ id }) => id === address.text && seriesOf(id) !== UNORDERED);
+      const isSearching = merged === null && page.next_cursor !== null && jobs.length < PAGE_SIZE && !isIdentified;
       const searchedMs = performance.now() - firstResponseAt!;
       const found = { ...page, jobs, isSearching, isSortedById: merged === null && order !== 'ended', searchedMs };
       if (!report(isSearching && !shown.isSearching ? null : found) || !isSearching) return;

@@ -40,13 +40,13 @@ function sendSignal(job: JobDto, name: string, seen: Query): Promise<void> {
   const headers = newIdempotencyKey();
   return openForm({
     title: `Send the signal ${name} to ${jobName(job)}`,
-    text: 'The job continues with this value. A signal cannot be taken back.',
+    text: 'If the signal has a schema, the job skips a value that does not match it. A signal cannot be taken back.',
     fields: [{ name: 'value', label: 'Value', value: '', rows: 4, hint: 'JSON, or empty for no value' }],
     submitLabel: 'Send signal',
     async submit({ value }) {
       const path = `${pathOf('jobs', job.id)}/signals/${encodeURIComponent(name)}`;
       await call('POST', path, seen, value === '' ? undefined : parseJson('value', value), headers);
-      toast(`Sent the signal ${name}`);
+      toast(`Stored the signal ${name}. The job validates its value, and the timeline shows whether it was taken.`);
     },
   });
 }

@@ -1,0 +1,17 @@
+import { expect, it } from '@jest/globals';
+import { exactDuration, limitProblem } from './limit-wording.js';
+
+it.each([
+  [1500, '1 s 500 ms'],
+  [630_000, '10 min 30 s'],
+  [3_630_000, '1 h 30 s'],
+  [86_400_000, '1 day'],
+  [30.5 * 86_400_000, '30 days 12 h'],
+])('formats %d ms as %s', (ms, text) => expect(exactDuration(ms)).toBe(text));
+
+it.each([
+  ['group.rate.per_ms', 'must be an integer 1..86400000', 'the period of a rate must be between 1 ms and 1 day'],
+  ['max_active', 'must be an integer 1..100000, or null', 'the limit on running jobs must be between 1 and 100,000'],
+  ['every_ms', 'is required', undefined],
+  ['payload.every_ms', 'must be an integer 1..10', undefined],
+])('rewords "%s: %s" as %s', (path, problem, wording) => expect(limitProblem(path, problem)).toBe(wording));
