@@ -92,7 +92,7 @@ it('an operator can inspect an incident, stop it and retry its jobs from a shell
     ...ids.slice(0, 2).map((id) => expect.stringContaining(id)),
   ]);
   for (const report of ['errors', 'top']) expect((await run(report)).stdout).toMatch(/^Last 24 hours: \d+ done, 30 died\.$/m);
-  expect((await run('errors')).stdout).toMatch(/^ *30 +30( +(\d+ (s|min) ?)+){2} +mail +simulated +simulated failure/m);
+  expect((await run('errors')).stdout).toMatch(/^ *30 +30( +(\d+ (s|min) ?)+){2} +mail +simulated +[0-9a-f]{12} +simulated failure/m);
   expect((await run('queues')).stdout).toMatch(/^mail +0 +- +0 +0 +0 +30$/m);
   expect(await run('pause', 'mail', '--for', '90m')).toMatchObject({ code: 0, stdout: expect.stringMatching(/^mail is paused for \d/) });
   expect(await run('pause', 'mail')).toMatchObject({ code: 0, stdout: 'mail is paused.\n', stderr: '' });

@@ -16,6 +16,7 @@ beforeAll(async () => {
 
 it.each<[parameter: string, option: string, flag: string | null]>([
   ['error', 'error', '--error'],
+  ['cause', 'cause', '--cause'],
   ['queue', 'queue', '--queue'],
   ['type', 'type', '--type'],
   ['text', 'text', '--text'],
