@@ -72,7 +72,8 @@ describeWith([CHROMIUM], 'the first visit to the dashboard', () => {
     await submit('mail', '"[redacted]"', '#about-payload >> text=hidden value');
     await page.route('**/jobs', (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await submit('mail', '"<img>"', 'dialog >> text=may or may not have been applied');
-    await submit('mail', '"<img>"', 'article >> text=<img>');
+    await page.click('dialog .main');
+    await page.waitForSelector('article >> text=<img>');
     expect((await service.call<JobPageDto>('GET', '/jobs?type=mail')).body.jobs).toHaveLength(1);
   });
 
