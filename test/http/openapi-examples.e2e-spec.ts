@@ -29,7 +29,8 @@ it.each(requests)('$method $path accepts its example', async ({ method, path, ex
   const claim = () => service.post<{ jobs: { id: string; epoch: number }[] }>('/work/claim', { types: ['resize'], wait_ms: 30_000 });
   const lease = 'epoch' in example ? (await claim()).body.jobs[0]! : undefined;
   const json = { ...example, ...(lease && { id: lease.id, epoch: lease.epoch }) };
-  const { status, body } = await service.call(method, path.replace('{id}', id).replace(/{\w+}/, 'default'), { json });
+  const query = path.includes('/groups/') ? '?key=acme' : '';
+  const { status, body } = await service.call(method, path.replace('{id}', id).replace(/{\w+}/, 'default') + query, { json });
   expect({ isAccepted: status < 300, body }).toMatchObject({
     isAccepted: true,
     ...(lease && { body: { status: path.endsWith('extend') ? 'held' : 'ok' } }),

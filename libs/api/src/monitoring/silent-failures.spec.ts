@@ -31,7 +31,7 @@ const titles = async () => silentProblems(await facts()).map(({ title }) => titl
 
 async function facts(): Promise<Facts> {
   const errors = { errors: [], last_hour: 0, looked_at: 0, has_more: false, ...(await silentFailures(queue)) };
-  return { now: clock.wallMs(), errors, queues: [], stats: null } as unknown as Facts;
+  return { now: clock.wallMs(), errors, queues: [], stats: null, processes: null } as unknown as Facts;
 }
 
 async function pass(minutes: number, meanwhile?: () => void): Promise<void> {
