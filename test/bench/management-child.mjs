@@ -76,6 +76,6 @@ async function payload(side, jobs) {
 }
 
 const [measurement, args] = process.argv.slice(2);
-const { side, settings, jobs } = JSON.parse(args);
-console.log(JSON.stringify(await { bulk, search, payload }[measurement](await sides[side](settings), jobs)));
+const { side, settings, jobs, checkout } = JSON.parse(args);
+console.log(JSON.stringify(await { bulk, search, payload }[measurement](await sides[side](settings, checkout), jobs)));
 process.exit(0); // The connections are still open.

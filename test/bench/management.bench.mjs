@@ -1,6 +1,7 @@
 // npm run bench -- management [--quick] [--only bulk,search,payload]: measures bulk actions and searches on every storage and on BullMQ. Each
-// run has its own process. `--repeats` applies only to the bulk actions.
+// run has its own process. `--repeats` and BENCH_BASELINE apply only to the bulk actions.
 import { startStorages, STORAGES } from './lib/storages.mjs';
+import { BASELINE, revisionOf } from './lib/checkouts.mjs';
 import { workFolder } from './lib/folders.mjs';
 import { shown } from './lib/format.mjs';
 import { inTurn } from './lib/in-turn.mjs';
@@ -9,7 +10,7 @@ import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
 import { median } from './lib/statistics.mjs';
 
-const ACTIONS = ['run', 'retry', 'cancel', 'delete'];
+const ACTIONS = ['run', 'retry', 'cause', 'cancel', 'delete'];
 const SIDES = [...STORAGES, 'BullMQ'];
 const PARTS = { bulk, search, payload };
 
@@ -18,11 +19,11 @@ const work = workFolder();
 const report = new Report('management', 'Managing jobs', work);
 const storages = await startStorages(work);
 
-async function measure(name, measurement, jobs) {
+async function measure(name, measurement, jobs, checkout) {
   process.stderr.write(`${measurement}: ${name}\n`);
   const settings = await storages.empty(name === 'BullMQ' ? 'Redis' : name);
   const side = name === 'BullMQ' ? 'bullmq' : 'orchd';
-  return runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs })], ['--expose-gc']);
+  return runScript('management-child.mjs', [measurement, JSON.stringify({ side, settings, jobs, checkout })], ['--expose-gc']);
 }
 
 /** Resolves with a name and a result for each storage and for BullMQ. */
@@ -34,28 +35,38 @@ async function onEachSide(measurement, jobs) {
 
 async function bulk() {
   const jobs = quick ? 2000 : 10_000;
-  const runs = await inTurn(repeats, Object.fromEntries(SIDES.map((name) => [name, () => measure(name, 'bulk', jobs)])));
+  const compared = BASELINE ? STORAGES : [];
+  const turns = SIDES.flatMap((name) => [
+    [name, () => measure(name, 'bulk', jobs)],
+    ...(compared.includes(name) ? [[`${name} before`, () => measure(name, 'bulk', jobs, BASELINE)]] : []),
+  ]);
+  const runs = await inTurn(repeats, Object.fromEntries(turns));
   const cell = (name, action) => {
     if (!runs[name][0][action]) return '';
     const [ms, p99Ms] = ['ms', 'enqueueP99Ms'].map((field) => median(runs[name].map((run) => run[action][field])));
     return `${shown(ms / 1000, 2)} s, ${shown(p99Ms, 0)} ms`;
   };
-  const ratio = (action) => {
-    if (!runs.BullMQ[0][action]) return '';
-    const ratios = runs.Redis.map((run, round) => run[action].ms / runs.BullMQ[round][action].ms);
+  const ratio = (slower, faster) => (action) => {
+    if (!runs[faster][0][action]) return '';
+    const ratios = runs[slower].map((run, round) => run[action].ms / runs[faster][round][action].ms);
     return `${shown(median(ratios), 1)} [${shown(Math.min(...ratios), 1)}-${shown(Math.max(...ratios), 1)}]`;
   };
   return {
     title: 'Bulk actions',
     about:
-      `Each action changes the same ${shown(jobs, 0)} jobs, in the order of the columns. After "run now", a worker fails every job with a ` +
+      `Each action changes the same ${shown(jobs, 0)} jobs, in the order of the columns. Before each retry, a worker fails every job with a ` +
       'stack trace of six frames, which the job keeps until it is deleted. During each action, the same process enqueues a job into ' +
       'another queue every 5 ms.\n\nA cell has the duration of the action, which for orchd includes counting first, and the p99 of those ' +
-      `enqueues. Both are medians of ${repeats} rounds. The last row divides the duration on Redis by BullMQ's, and gives the median and ` +
+      `enqueues. Both are medians of ${repeats} rounds. A row with a slash divides two durations, and gives the median and ` +
       "the range of the rounds.\n\nRedis uses `appendfsync always`. BullMQ's nearest equivalents are `promoteJobs`, `retryJobs` and " +
-      '`clean`, which select only by queue and state. BullMQ has no cancelled state, so it deletes the retried jobs while they wait.',
-    columns: ['', 'run now', 'retry', 'cancel', 'delete'],
-    rows: [...SIDES.map((name) => [name, ...ACTIONS.map((action) => cell(name, action))]), ['Redis / BullMQ', ...ACTIONS.map(ratio)]],
+      '`clean`, which select only by queue and state. BullMQ has no cancelled state, so it deletes the retried jobs while they wait.' +
+      (BASELINE ? `\n\nThe baseline is orchd at ${revisionOf(BASELINE)}. If it has no filter \`cause\`, it selects by \`error\`.` : ''),
+    columns: ['', 'run now', 'retry', 'retry by cause', 'cancel', 'delete'],
+    rows: [
+      ...SIDES.map((name) => [name, ...ACTIONS.map((action) => cell(name, action))]),
+      ['Redis / BullMQ', ...ACTIONS.map(ratio('Redis', 'BullMQ'))],
+      ...compared.map((name) => [`baseline / ${name}`, ...ACTIONS.map(ratio(`${name} before`, name))]),
+    ],
     runs,
   };
 }

@@ -1,6 +1,7 @@
 // An adapter that extends its own copy of orchd 2.0.0 inherits neither the methods nor the checks that the contract has gained since.
 import { unsupported } from './contract/capabilities.js';
 import type { StorageAdapter } from './contract/index.js';
+import { changeEach, checkJobsChange } from './contract/job-changes.js';
 import { checkEnqueue } from './contract/new-job.js';
 import { overlay } from './encryption/overlay.js';
 
@@ -13,6 +14,7 @@ export function withCurrentContract(adapter: StorageAdapter): StorageAdapter {
       if (jobs.some(({ group }) => group?.keepSlot)) checkEnqueue(adapter.capabilities, jobs, options?.lease);
       return adapter.enqueue(jobs, options);
     },
+    changeJobs: async (ids, change) => changeEach(adapter, ids, checkJobsChange(ids, change)),
     overrideGroup: () => Promise.reject(unsupported(adapter.capabilities, 'groupOverrides', 'override')),
   });
 }

@@ -1,7 +1,7 @@
 // The same operations on orchd and on BullMQ. The actions run in order, and `count` resolves with the number of jobs that one has changed.
 import assert from 'node:assert/strict';
-import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
-import { createStorage } from '@orchd/storage';
+import { setImmediate } from 'node:timers/promises';
+import { loadPackage } from '../lib/checkouts.mjs';
 
 const PAGE = 1000;
 const WORKERS = 200;
@@ -16,7 +16,10 @@ function callProvider() {
   throw error;
 }
 
-export async function orchd(settings) {
+export async function orchd(settings, checkout) {
+  const [{ HandlerRegistry, QueueService, WorkerPool }, { causeOf }, { createStorage }] = await Promise.all(
+    ['@orchd/queue', '@orchd/queue/internal', '@orchd/storage'].map((name) => loadPackage(name, checkout)),
+  );
   const storage = await createStorage(settings);
   await storage.open();
   const queue = new QueueService(storage, new HandlerRegistry());
@@ -34,7 +37,16 @@ export async function orchd(settings) {
       });
       pool.start();
     });
+    // A failure during a shutdown does not count.
+    await setImmediate();
     await pool.finish();
+  }
+
+  let byError;
+  async function failAndFindCause(jobs) {
+    await failAll(jobs);
+    const [dead] = (await queue.list({ state: 'dead', limit: 1 })).jobs;
+    byError = causeOf ? { cause: causeOf(dead).digest } : { error: dead.error.message };
   }
 
   async function assertStackTrace() {
@@ -43,9 +55,10 @@ export async function orchd(settings) {
     assert.equal(log.join().match(/MailService/g)?.length, FRAMES, 'a job must keep its stack trace');
   }
 
-  const step = (action, state) => {
+  const step = (action, state, narrowing = () => ({})) => {
     let report;
-    const run = async () => (report = await queue.bulk(action, { queue: 'mail', states: [state] }, { onProgress: () => undefined }));
+    const run = async () =>
+      (report = await queue.bulk(action, { queue: 'mail', states: [state], ...narrowing() }, { onProgress: () => undefined }));
     return { action, run, count: () => report.count };
   };
   return {
@@ -59,6 +72,7 @@ export async function orchd(settings) {
     actions: (jobs) => [
       step('run', 'delayed'),
       { ...step('retry', 'dead'), prepare: () => failAll(jobs) },
+      { ...step('retry', 'dead', () => byError), action: 'cause', prepare: () => failAndFindCause(jobs) },
       step('cancel', 'ready'),
       { ...step('delete', 'cancelled'), prepare: assertStackTrace },
     ],

@@ -56,9 +56,8 @@ export class Ancestry {
     return facts.find(({ reason }) => reason === 'started_over') ?? facts[0] ?? null;
   }
 
-  /** Whether the parent is done, is gone or has acted on the job's failure. A parent that only died of its children still needs them. */
+  /** Whether a child's parent is done, is gone or has acted on its failure. A parent that only died of its children still needs them. */
   async hasParentMovedOn(job: JobRecord): Promise<boolean> {
-    if (job.parent === undefined) return false;
     const parent = await this.parentOf(job);
     if (parent === null || parent.state === 'done' || (await this.#actedOnText(job, parent)) !== null) return true;
     // If a parent has acted on all of its children at once, only their own marks show which children it had at that time.

@@ -4,6 +4,7 @@ export { MAX_TIMER_MS, systemClock, type Clock } from './clock.js';
 export * from './composition.js';
 export * from './counts.js';
 export { InvalidArgumentError, OrchdError, hasCode, type ErrorCode } from './errors.js';
+export type { ChangeOutcome, JobsChange } from './job-changes.js';
 export * from './job-management.js';
 export * from './job-record.js';
 export * from './job-transfer.js';

@@ -76,6 +76,32 @@ describe('OutageGate', () => {
     await pass(1000);
   }
 
+  it('sends only those of several calls again that an outage has kept from the server', async () => {
+    const conflict = new OrchdError('conflict', 'it has changed');
+    let hasFailed = false;
+    const outcomes = gate.eachInOrder(['a', 'b', 'c', 'd'], async (name) => {
+      if (name === 'b') throw conflict;
+      if (name === 'c' && !hasFailed) [isUp, hasFailed] = [false, true];
+      await write(name)();
+      return name;
+    });
+    await pass(1000);
+    expect(executed).toEqual(['a']);
+    await recover();
+    expect(await outcomes).toEqual(['a', conflict, 'c', 'd']);
+    expect(executed).toEqual(['a', 'c', 'd']);
+  });
+
+  it('keeps the outcomes of the calls that have succeeded if an outage outlasts the others', async () => {
+    const outcomes = gate.eachInOrder(['a', 'b'], (name) => {
+      isUp = name === 'a';
+      return write(name)();
+    });
+    await pass(WAIT_MS + 1000);
+    expect(await outcomes).toEqual([undefined, expect.objectContaining({ code: 'storage_unavailable' })]);
+    expect(executed).toEqual(['a']);
+  });
+
   describe('with resends', () => {
     /** Returns a call whose sends fail with these errors, each of which breaks the connection. */
     const failing =

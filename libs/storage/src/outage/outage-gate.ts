@@ -122,6 +122,19 @@ export class OutageGate {
     return this.#add(send, true, batch, resends);
   }
 
+  /** Like `inOrder` for concurrent calls, of which only those without an effect are sent again. Resolves with the value or error of each. */
+  async eachInOrder<Item, T>(items: readonly Item[], send: (item: Item) => Promise<T>): Promise<(T | Error)[]> {
+    const outcomes: (T | Error)[] = [];
+    let unsent = [...items.keys()];
+    await this.inOrder(async () => {
+      const settled = await Promise.allSettled(unsent.map((at) => send(items[at]!)));
+      settled.forEach((call, i) => (outcomes[unsent[i]!] = call.status === 'fulfilled' ? call.value : (call.reason as Error)));
+      unsent = unsent.filter((at) => hasCode(outcomes[at], 'storage_unavailable'));
+      if (unsent.length > 0) throw outcomes[unsent[0]!] as Error;
+    }).catch((error: Error) => unsent.forEach((at) => (outcomes[at] = error)));
+    return outcomes;
+  }
+
   /** Like `inOrder`, but consecutive reads are replayed together. */
   read<T>(send: () => Promise<T>): Promise<T> {
     return this.inOrder(send, READS);

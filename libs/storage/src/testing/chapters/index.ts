@@ -2,6 +2,7 @@ import type { KitChapter } from '../kit-case.js';
 import { badArguments } from './arguments.js';
 import { backlog } from './backlog.js';
 import { broadcasts } from './broadcasts.js';
+import { bulkCalls } from './bulk-calls.js';
 import { cancel } from './cancel.js';
 import { children } from './children.js';
 import { claim } from './claim.js';
@@ -120,6 +121,7 @@ export const chapters: readonly KitChapter[] = [
   updateJob,
   expectedStates,
   quietChanges,
+  bulkCalls,
   filters,
   queueRetention,
   timedPause,

@@ -30,6 +30,7 @@ export const METHOD_CALLS: Readonly<Record<string, (adapter: StorageAdapter) => 
   redrive: (adapter) => adapter.redrive('missing'),
   forget: (adapter) => adapter.forget('missing'),
   deleteJob: (adapter) => adapter.deleteJob('missing'),
+  changeJobs: (adapter) => adapter.changeJobs(['missing'], { method: 'cancel' }),
   listRecords: (adapter) => adapter.listRecords('kit'),
   changeRecord: (adapter) => adapter.changeRecord({ kind: 'kit', name: 'a', text: '' }),
   broadcast: (adapter) => adapter.broadcast('kit', ''),

@@ -25,7 +25,7 @@ describe('the scripts', () => {
 
   it.each(named)('%s unpacks nothing that could be long', (_, { source }) => {
     const unpacked = [...source.matchAll(/unpack\(([^)]*)\)/g)].map(([, what]) => what!);
-    const short = ['PIECES[name]', 'NEW_PIECES, 2', 'fields', 'fields, 1, size', 'keys'];
+    const short = ['PIECES[name]', 'NEW_PIECES, 2', 'fields', 'fields, 1, size', 'keys', 'OUTLINE', 'OUTLINE, 1, field_count'];
     for (const what of unpacked) if (!short.includes(what)) expect(what).toMatch(/, (first|last)|first \+ 499/);
   });
 

@@ -4,6 +4,8 @@ import type { ReadCalls } from './read-calls.js';
 
 /** The number of ids that one script call examines. A state or queue with at most this many jobs is listed from its own index. */
 const STEP = 1000;
+/** The number of jobs that one script call returns. */
+const STEP_JOBS = 250;
 const DEFAULT_LIMIT = 100;
 
 /** Reads a page of jobs in short steps, so that other calls are not blocked. */
@@ -27,7 +29,7 @@ async function scan(calls: ReadCalls, query: ListQuery, clock: Clock): Promise<J
   const jobs: JobRecord[] = [];
   let cursor = from ?? null;
   do {
-    const step = await calls.list({ ...filter, cursor, limit: limit - jobs.length, budget: STEP });
+    const step = await calls.list({ ...filter, cursor, limit: Math.min(limit - jobs.length, STEP_JOBS), budget: STEP });
     jobs.push(...step.jobs);
     cursor = step.nextCursor;
   } while (cursor !== null && jobs.length < limit && !fillsPage(jobs, query) && clock.monoMs() < untilMs);

@@ -3,6 +3,7 @@ import { PARKED_SCORE } from '../lua/groups.lua.js';
 import { IDS } from '../lua/ids.lua.js';
 import { STREAMS } from '../lua/streams.lua.js';
 import { FIELDS, READ_JOB, REPLY_BUDGET } from '../lua/job.lua.js';
+import { BEYOND_OUTLINE, OUTLINE_FIELDS } from '../schema/job-fields.js';
 import { PAUSE_EXPIRY } from './pause.lua.js';
 import { CLOCK, NAMES } from '../lua/prelude.lua.js';
 
@@ -151,9 +152,9 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
  *
  * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the states, queue and type
  *   (empty for any), the fields to omit as in `get`, the order, the upper bound of the ids and the range of creation times (empty
- *   for any), and pairs of a string field and a string that it must contain.
+ *   for any), the kind of outline (empty for whole jobs), and pairs of a string field and a string that it must contain.
  * - Reads: the id index or the sorted set of the state, and the jobs.
- * - Reply: the jobs, which are fewer if they are large, and the next cursor (empty at the end).
+ * - Reply: the jobs, which are fewer if they are large, and the next cursor (empty at the end). An outline is a string (see `decodeOutline`).
  */
 export const list = script(
   'list',
@@ -162,31 +163,52 @@ export const list = script(
   `
 local cursor, limit, budget = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local state, queue, type_name, omitted, order = ARGV[4], ARGV[5], ARGV[6], set_of(ARGV[7]), ARGV[8]
-local before_id, created_from, created_before = ARGV[9], tonumber(ARGV[10]), tonumber(ARGV[11])
+local before_id, created_from, created_before, outline = ARGV[9], tonumber(ARGV[10]), tonumber(ARGV[11]), ARGV[12]
 
-local function contains(id, name, part)
+local function text_of(id, name)
   local names = PIECES[name]
   local found = redis.call('HMGET', JOB .. id, names[1], names[2], names[3], names[4], name)
   local text = found[5] and redis.call('GET', text_key(name, id)) or found[1]
   if found[2] then text = text .. found[2] .. (found[3] or '') .. (found[4] or '') end
-  return text and string.find(text, part, 1, true)
+  return text or ''
 end
 
+-- A filter needs only the first three fields.
+local OUTLINE = { '${[...OUTLINE_FIELDS, ...BEYOND_OUTLINE].join("', '")}' }
 local is_filtered_by_options = queue ~= '' or type_name ~= ''
-local is_filtered_by_fields = state ~= '' or is_filtered_by_options or created_from
-if not is_filtered_by_fields and not ARGV[12] then budget = math.min(budget, limit) end
+local is_filtered_by_fields = state ~= '' or is_filtered_by_options or created_from or outline ~= ''
+if not is_filtered_by_fields and not ARGV[13] then budget = math.min(budget, limit) end
 
-local function matches(id)
-  for at = 12, #ARGV, 2 do
-    if not contains(id, ARGV[at], ARGV[at + 1]) then return false end
+-- Returns a true value if the job matches. If it has read any of the fields, it returns their values.
+local function matches(id, field_count)
+  for at = 13, #ARGV, 2 do
+    if not string.find(text_of(id, ARGV[at]), ARGV[at + 1], 1, true) then return false end
   end
   if not is_filtered_by_fields then return true end
-  local found = redis.call('HMGET', JOB .. id, 'is', 'new', 'at')
+  local found = redis.call('HMGET', JOB .. id, unpack(OUTLINE, 1, field_count))
   if not found[2] or state ~= '' and not string.find(state, found[1] or 'ready', 1, true) then return false end
   local created = created_from and tonumber(found[3] or string.match(found[2], '^%d+'))
   if created and (created < created_from or created >= created_before) then return false end
   local options = is_filtered_by_options and options_of(JOB .. id, found[2])
-  return (queue == '' or options.queue == queue) and (type_name == '' or options.type == type_name)
+  return (queue == '' or options.queue == queue) and (type_name == '' or options.type == type_name) and found
+end
+
+-- Returns nil if the job needs fields that an outline lacks.
+local function outline_of(id, values)
+  if #values < #OUTLINE then values = redis.call('HMGET', JOB .. id, unpack(OUTLINE)) end
+  if #values[2] == PIECE_BYTES then return nil end
+  for at = 1, #OUTLINE do
+    if values[at] and at > ${OUTLINE_FIELDS.length} then return nil end
+    values[at] = values[at] or ''
+  end
+  values[${OUTLINE_FIELDS.length + 1}] = id
+  local text = table.concat(values, '\\n', 1, ${OUTLINE_FIELDS.length + 1})
+  if outline ~= 'withError' then return text end
+  local failure = redis.call('HMGET', JOB .. id, 'err', 'err_at', 'e1', 'e2')
+  if not failure[1] then return text end
+  local message = not failure[4] and failure[3] or text_of(id, 'e')
+  reply_bytes_left = reply_bytes_left - #message
+  return text .. '\\n' .. failure[1] .. '\\n' .. failure[2] .. '\\n' .. message
 end
 
 -- A cursor of this order includes the job's score, so that the listing can continue after that job has been deleted.
@@ -206,9 +228,11 @@ local function cursor_at(id)
 end
 
 local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget, before_id ~= '' and before_id)
-local jobs = {}
+local jobs, found = {}, false
 for _, id in ipairs(ids) do
-  local job = matches(id) and charged_job_reply(id, omitted)
+  -- Matches tend to follow each other, so the rest of the outline is then read with the same command.
+  found = matches(id, found and outline ~= '' and #OUTLINE or 3)
+  local job = found and (outline ~= '' and outline_of(id, found) or charged_job_reply(id, omitted))
   if job then jobs[#jobs + 1] = job end
   if #jobs == limit or reply_bytes_left <= 0 then return { jobs, cursor_at(id) } end
 end

@@ -37,6 +37,32 @@ describeRedis('concurrent calls on Redis', () => {
     expect(await count('evalsha', async () => expect(await getAll(['missing', ...ids])).toEqual([undefined, ...ids]))).toBe(4);
   });
 
+  it('change the jobs of a list in batches, and fail only for a damaged job and its batch', async () => {
+    const ids = await fill(300);
+    await damage(ids[299]!);
+    let outcomes: unknown[] = [];
+    const cancel = async () => (outcomes = await adapter.changeJobs(ids, { method: 'cancel' }));
+    expect(await count('evalsha', cancel)).toBeLessThan(10);
+    expect(outcomes.slice(0, 256)).toEqual(Array(256).fill(true));
+    expect(outcomes[299]).toMatchObject({ code: 'outcome_unknown' });
+  });
+
+  it.each(['deleteJob', 'doDeleteJob'])('reach an overridden %s for each job of a list', async (name) => {
+    const ids = await fill(2);
+    const seen: string[] = [];
+    Object.assign(adapter, { [name]: async (id: string) => seen.push(id) < 0 });
+    expect(await adapter.changeJobs(ids, { method: 'deleteJob' })).toEqual([false, false]);
+    expect(seen).toEqual(ids);
+  });
+
+  it('list outlines, unless the list is overridden', async () => {
+    await add(adapter, { meta: { tenant: 'acme' } });
+    const listedMeta = async () => (await adapter.list({ outline: 'plain' })).jobs[0]!.meta;
+    expect(await listedMeta()).toBeUndefined();
+    adapter.list = adapter.list.bind(adapter);
+    expect(await listedMeta()).toEqual({ tenant: 'acme' });
+  });
+
   it('read separately after a large job, until 64 small ones have followed', async () => {
     const ids = await fill(64);
     await getAll(await fill(1, JSON.stringify('x'.repeat(100_000))));
