@@ -52,7 +52,7 @@ export async function orchd(settings, checkout) {
   async function assertStackTrace() {
     const { jobs } = await queue.search({ meta: { order: '0' } });
     const { log } = await queue.get(jobs[0].id);
-    assert.equal(log.join().match(/MailService/g)?.length, FRAMES, 'a job must keep its stack trace');
+    assert.equal(log.join().match(/MailService/g)?.length, 2 * FRAMES, 'a job must keep both of its stack traces');
   }
 
   const step = (action, state, narrowing = () => ({})) => {
