@@ -7,30 +7,25 @@ import { QueueService } from '../queue.service.js';
 
 let storage: MemoryStorageAdapter;
 let queue: QueueService;
-let nowMs: number;
 
 beforeEach(async () => {
   storage = new MemoryStorageAdapter({ clock: new ManualClock() });
   await storage.open();
   queue = new QueueService(storage, new HandlerRegistry());
-  nowMs = 0;
-  jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
 });
-afterEach(async () => {
-  jest.restoreAllMocks();
-  await storage.close();
-});
+afterEach(() => storage.close());
 
 /** Fills the first page, except for one job whose id starts with `a`. */
 const filler = (): JobRequest[] => Array.from({ length: 499 }, (_, i) => ({ id: `m${i}`, type: 'mail' }));
 
-it('lists the next page while it changes the current one, and each page only once', async () => {
+it('changes each page with one call, and lists it once to count and once to change', async () => {
   await queue.enqueueMany([{ id: 'a', type: 'mail' }, ...filler(), { id: 'z', type: 'mail' }]);
   const [list, changeJobs] = [jest.spyOn(storage, 'list'), jest.spyOn(storage, 'changeJobs')];
-  expect(await queue.bulk('cancel', { type: 'mail' })).toMatchObject({ count: 501 });
+  const totals: number[] = [];
+  await queue.bulk('cancel', { type: 'mail' }, { onProgress: ({ total }) => totals.push(total) });
+  expect(totals).toEqual([501, 501]);
   expect(changeJobs.mock.calls.map(([ids]) => ids.length)).toEqual([500, 1]);
-  expect(list).toHaveBeenCalledTimes(2);
-  expect(list.mock.invocationCallOrder[1]).toBeLessThan(changeJobs.mock.invocationCallOrder[0]!);
+  expect(list).toHaveBeenCalledTimes(4);
 });
 
 it('does not report a child of the next page as skipped after retrying it with its parent', async () => {
@@ -45,11 +40,14 @@ it('sees the state in which a page has left the next job of a group', async () =
   expect(await queue.purge({ states: ['ready'] })).toMatchObject({ count: 502 });
 });
 
-it('lists a page again if the one before it took long', async () => {
+it('spares a job that has stopped matching while the previous page was changed', async () => {
   await queue.enqueueMany([{ id: 'a', type: 'mail' }, ...filler(), { id: 'z', type: 'mail' }]);
-  const onPage = (): void => {
-    nowMs += 60_000;
-    void storage.deleteJob('z');
-  };
-  expect(await queue.bulk('cancel', { type: 'mail' }, { onPage })).toMatchObject({ count: 500, skipped: 0 });
+  const changeJobs = storage.changeJobs.bind(storage);
+  jest.spyOn(storage, 'changeJobs').mockImplementationOnce(async (ids, change) => {
+    await queue.delete('z');
+    await queue.enqueue({ id: 'z', type: 'invoice' });
+    return changeJobs(ids, change);
+  });
+  expect(await queue.purge({ type: 'mail' })).toMatchObject({ count: 500, skipped: 0 });
+  expect(await queue.get('z')).toMatchObject({ type: 'invoice' });
 });
