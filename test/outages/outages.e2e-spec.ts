@@ -17,7 +17,7 @@ import { startSite, type Outage, type Site, type Storage } from './servers.js';
 
 jest.setTimeout(300_000);
 
-const LEASE_MS = Number(new Guide('operations/production.md').section('Outages, and crashed or lost workers').quote(/`leaseMs: (\d+)`/));
+const LEASE_MS = Number(new Guide('operations/outages.md').section('Recovering the jobs of a killed worker').quote(/`leaseMs: (\d+)`/));
 const OUTAGE_MS = 3 * LEASE_MS;
 const ignore = (): void => undefined;
 const orchd = new ServiceFixture('file');

@@ -207,7 +207,7 @@ describePostgres('the recipe for a transaction', () => {
       `import assert from 'node:assert';
       import { createQueue } from 'orchd';
       const queue = await createQueue({ storage: 'postgres', postgresUrl: '${server.url()}' });
-      ${new Guide('storages/postgres.md').section('Jobs in your transaction').source()}
+      ${new Guide('guides/transactions.md').source()}
       // events.once would add the error listener that is under test.
       const waitFor = (emitter, event) => new Promise((resolve) => {
         emitter.once(event, resolve);

@@ -48,7 +48,7 @@ export async function startPostgres(isPooled: boolean): Promise<LoginServer & Pi
   await server.do('SELECT pg_reload_conf(); CREATE ROLE jobs');
   await migratePostgres({ postgresUrl: server.url('nobody'), credentials: () => ({ user: 'postgres', password: 'any' }) }, 'jobs');
   const pooler = isPooled ? await PgBouncer.start(server, 'transaction', { checksPasswords: true }) : null;
-  const createRole = new Guide('storages/postgres.md').section('Short-lived tokens').source(0, 'sql');
+  const createRole = new Guide('storages/logins.md').section('Temporary users on PostgreSQL').source(0, 'sql');
   return {
     storage: 'postgres',
     do: server.do.bind(server),

@@ -115,8 +115,9 @@ function describeRotations(name: string, start: () => Promise<LoginServer>, rota
 function onBothServers(): void {
   it("follows a new password with the manual's example", async () => {
     let login = await newLogin();
-    const page = new Guide(`storages/${server.storage}.md`).section('Short-lived tokens');
-    const orchd = { createQueue: (options: CreateQueueOptions) => open({ ...options, [`${server.storage}Url`]: server.url() }) };
+    const page = new Guide('storages/logins.md').section('Getting the login from a function');
+    const location = { storage: server.storage, postgresUrl: undefined, [`${server.storage}Url`]: server.url() };
+    const orchd = { createQueue: (options: CreateQueueOptions) => open({ ...options, ...location }) };
     const { queue } = await page.block<{ queue: Queue }>(0, { orchd }, { cachedLogin: () => Promise.resolve(login) });
     await server.setPassword((login = { ...login, password: 'sesame two' }));
     expect(await queue.get('any')).toBeNull();
@@ -193,7 +194,7 @@ function onRedis(): void {
     const { user, password } = await newLogin();
     const getToken = jest.fn(() => Promise.resolve({ token: password, expiresOnTimestamp: Date.now() + 400 }));
     const orchd = { createQueue: (options: CreateQueueOptions) => open({ ...options, redisUrl: server.url() }) };
-    await new Guide('storages/choosing.md').section('Tokens that expire').block(0, { orchd }, { azure: { getToken }, objectId: user });
+    await new Guide('storages/logins.md').section('Tokens that expire').block(0, { orchd }, { azure: { getToken }, objectId: user });
     getToken.mockImplementation(() => Promise.resolve({ token: 'sesame, but wrong', expiresOnTimestamp: Date.now() + 400 }));
     await untilLogged(/cannot renew the login to Redis.*WRONGPASS/);
   });
