@@ -17,7 +17,7 @@ interface Sample {
 
 const HOUR_MS = 3_600_000;
 const EVENT = { id: 'evt_1', order: 4711 };
-const guide = new Guide('guides/unique-jobs.md').section('One event that starts several jobs');
+const guide = new Guide('recipes/event-subscribers.md');
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 
 let queue: TestQueue;

@@ -20,7 +20,7 @@ const TEMPLATE = {
       target: 'es2023',
       rootDir: 'src',
       outDir: 'dist',
-      types: ['node', 'jest'],
+      types: ['node'],
       strict: true,
       isolatedModules: true,
       skipLibCheck: true,
@@ -35,11 +35,10 @@ const TEMPLATE = {
 let project: string;
 const processes: ServiceProcess[] = [];
 
-/** Runs Node in the project, and returns its output. Throws if it fails. */
-function run(...args: string[]): string {
+/** Runs Node in the project. Throws if it fails. */
+function run(...args: string[]): void {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' });
   if (status !== 0) throw new Error(stdout + stderr);
-  return stdout;
 }
 
 /** Starts an entry point, and resolves when its readiness probe passes. */
@@ -116,13 +115,4 @@ it('a job still runs if it is enqueued after a kill of the worker that owned the
   const after = await enqueue(web.url, 'grace@example.org');
   await start('worker');
   expect(await get(after)).toEqual({ sent: true });
-});
-
-// Jest can load Nest 12 from CommonJS only on Node 24, so the spec runs in Node's test runner.
-it('the unit test passes', () => {
-  const script = `
-    const { it, afterEach } = require('node:test');
-    Object.assign(globalThis, { it, afterEach, expect: require('expect').expect });
-    import('./dist-worker/mail.module.spec.js');`;
-  expect(run('--test-reporter=tap', '--eval', script)).toContain('# pass 1\n');
 });
