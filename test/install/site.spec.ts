@@ -61,7 +61,7 @@ describeWith([CHROMIUM], 'the site that the workflow builds in a fresh clone', (
     expect(await page.locator('a.result[href*="/docs/api/"], a.result[href*="/docs/adr/"]').count()).toBe(0);
     await guide.click();
     await page.locator('main pre', { hasText: 'queue.pause(' }).first().waitFor();
-    await page.locator('.VPDocAsideOutline a', { hasText: 'Prefetching' }).waitFor({ state: 'attached' });
+    await page.locator('.VPDocAsideOutline a', { hasText: 'Graceful shutdown' }).waitFor({ state: 'attached' });
     expect(complaints).toEqual([]);
   });
 

@@ -59,7 +59,7 @@ describePostgres('the statement with a fencing token', () => {
     );
     await client.connect();
     await client.query('CREATE TABLE report (job_id text PRIMARY KEY, epoch bigint, body text)');
-    const statement = concepts.section('Leases').source(0, 'sql');
+    const statement = new Guide('reference/semantics.md').section('Fencing tokens').source(0, 'sql');
     const write = async (id: string, epoch: number) => (await client.query(statement, [id, epoch, 'body'])).rowCount;
     expect([await write('a', 1), await write('a', 2), await write('a', 2), await write('b', 1)]).toEqual([1, 1, 1, 1]);
     expect(await write('a', 1)).toBe(0);
@@ -111,7 +111,9 @@ it('a search finds the job that awaits a retry, with its error', async () => {
 
 it('a queue with its own retention does not stop the jobs of the default queue', async () => {
   const createQueue = jest.fn(open);
-  await managing.section('Retention per queue').block(0, { orchd: { createQueue } }, { handlers: { mail: () => 'sent' } });
+  await new Guide('guides/retention.md')
+    .section('Retention per queue')
+    .block(0, { orchd: { createQueue } }, { handlers: { mail: () => 'sent' } });
   const queue = (await createQueue.mock.results[0]!.value) as TestQueue;
   await queue.enqueue({ type: 'mail' });
   expect(await queue.drain()).toMatchObject({ done: 1 });

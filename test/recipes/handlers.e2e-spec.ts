@@ -180,7 +180,7 @@ it('advises a way to wait in a handler that works with one worker', async () => 
 });
 
 it("fences the late write of a failed delivery, but not the next job's write", async () => {
-  const scope = section('getting-started/concepts.md', 'Leases').quote(/highest epoch for each `job\.(\w+)`/) as keyof orchd.Job;
+  const scope = section('reference/semantics.md', 'Fencing tokens').quote(/highest epoch for each `job\.(\w+)`/) as keyof orchd.Job;
   const highest = new Map<unknown, number>();
   const writes: (() => boolean)[] = [];
   const update: Handle = (job, { epoch }) => {
