@@ -65,7 +65,9 @@ describeWith([REDIS], 'health checks', () => {
 
   it("the image's check waits for the storage to open, and no advised check fails in an outage", async () => {
     const command = JSON.parse(new Guide('../Dockerfile').quote(/^HEALTHCHECK [^]*?CMD (.*)$/m)) as string[];
-    const routes = [/ECS:\*\* Use `(.*?)`/, /Terminus:\*\* Use `(.*?)`/].map((advice) => guide.section('Health checks').quote(advice));
+    const routes = [/ECS:\*\* Use `(.*?)`/, /Terminus:\*\* Use `(.*?)`/].map((advice) =>
+      new Guide('operations/deploying.md').section('Health checks').quote(advice),
+    );
     await redis.server.kill();
     const flags = ['--port', '0', '--storage', 'redis', '--redis-url', redis.server.url, '--api-token', 'the-check-has-no-token'];
     const service = await orchd.launchBare({ flags }).listening();
