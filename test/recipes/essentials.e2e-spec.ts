@@ -70,7 +70,7 @@ describe('a schedule', () => {
   it('stops after its third reminder', async () => {
     const reminder = jest.fn();
     const queue = await open({ handlers: { reminder } });
-    await schedules.section('Adding and removing schedules at run time').block(1, {}, { queue });
+    await new Guide('reference/schedules-and-groups.md').section('Stored schedules').block(0, {}, { queue });
     await queue.advance(5 * DAY_MS);
     expect(reminder).toHaveBeenCalledTimes(3);
   });

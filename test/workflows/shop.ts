@@ -30,7 +30,7 @@ export type Recipe = keyof typeof RECIPES;
 
 /** The example gets the test's storage, and a timeout that a late answer exceeds. */
 function guideExample(recipe: Recipe): string {
-  let code = new Guide('guides/steps.md').section('Cleaning up after a cancellation').source();
+  let code = new Guide('guides/clean-ups.md').source();
   const edits = { ...RECIPES[recipe], 'createQueue({': 'createQueue({ ...options,', '10_000': String(LATE_MS - 100) };
   for (const [text, replacement] of Object.entries(edits)) {
     if (!code.includes(text)) throw new Error(`the example of the guide no longer contains ${text}`);
