@@ -20,6 +20,9 @@ export interface StartOverOptions {
 /** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with its JSON and any new group. */
 type Prepare = (job: JobRecord, write: (text: string, group?: JobGroup) => Promise<JobRecord>) => Promise<unknown>;
 
+/** Requires every option of a job, so that a new option does not compile until the copy either inherits it or leaves it undefined. */
+type JobCopy = { readonly [Option in keyof Required<NewJob>]: NewJob[Option] };
+
 export async function startOver(
   storage: StorageAdapter,
   id: string,
@@ -43,7 +46,7 @@ export async function startOver(
 async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: string, fingerprint: string): Promise<EnqueueOutcome> {
   // `enqueueAndWait` keeps the removal options in the metadata, as a list of states.
   const removedWhen = awaitedMark.of(job)?.removedWhen ?? [];
-  const copy: NewJob = {
+  const copy: JobCopy = {
     queue: job.queue,
     type: job.type,
     payload,
@@ -58,6 +61,15 @@ async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: str
     removeOnDead: job.removeOnDead ?? removedWhen.includes('dead'),
     dedupeKey: copyKey(job),
     fingerprint,
+    // The copy is a new job that is due at once.
+    id: undefined,
+    delayMs: undefined,
+    runAt: undefined,
+    // A unique key could resolve to another job, or replace it.
+    unique: undefined,
+    // The copy has no parent, and no children to wait for.
+    parent: undefined,
+    forChildren: undefined,
   };
   const [outcome] = await storage.enqueue([copy]).catch(async (error: unknown) => {
     if (!hasCode(error, 'conflict')) throw error;
