@@ -61,7 +61,6 @@ describe('enqueueing composed jobs', () => {
 
   it('returns one outcome per top-level request, and repeats a tree whatever its meta', async () => {
     const tree = (trace: string): JobRequest => ({ type: 'job', dedupeKey: 'k', children: [nested(1), { type: 'job', meta: { trace } }] });
-    f.storage.capabilities = { ...f.storage.capabilities, meta: true };
     const [first, plain, ...rest] = await f.queue.enqueueMany([tree('a'), { type: 'job', children: [] }]);
     expect([first!.state, plain!.state, rest]).toEqual(['delayed', 'ready', []]);
     expect(await f.queue.get(first!.id)).toMatchObject({ waitsFor: 'children', childCounts: { open: 2, done: 0 } });
@@ -105,7 +104,7 @@ describe('enqueueing composed jobs', () => {
   it.each(Object.entries({ group: { key: 'a', limit: 1 }, unique: { key: 'a' }, debounce: { key: 'a', ms: 1 }, children: many(1) }))(
     'rejects %s on a storage without the capability',
     async (field, value) => {
-      f.storage.capabilities = { kind: 'old', durability: 'memory', shared: false, persistent: false };
+      f.storage.keepOnlyCore();
       await expect(f.enqueue('job', { [field]: value })).rejects.toMatchObject({ field, message: expect.stringContaining('not support') });
     },
   );

@@ -142,7 +142,9 @@ describe('the retention of a queue', () => {
   });
 
   it.each([{}, undefined])('is rejected by name on a storage that cannot apply it, with the handlers %j', async (handlers) => {
-    const started = start({ adapter: new FaultyStorage(), handlers, queues: { mail: { keepDead: 1 } } });
+    const adapter = new FaultyStorage();
+    adapter.keepOnlyCore();
+    const started = start({ adapter, handlers, queues: { mail: { keepDead: 1 } } });
     await expect(started).rejects.toMatchObject({ code: 'invalid_argument', field: 'queues.mail.keepDead' });
   });
 });

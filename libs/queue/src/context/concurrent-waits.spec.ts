@@ -16,7 +16,6 @@ const decide: Program = (ctx) => Promise.race([signal(ctx, 'approve'), signal(ct
 let w: Workflow;
 beforeEach(async () => {
   w = await Workflow.create();
-  w.f.storage.capabilities = { ...w.f.storage.capabilities, edits: true };
   w.f.registry.register('child', () => 'made', { queue: 'default' });
 });
 afterEach(() => w.f.close());
@@ -85,7 +84,6 @@ describe('concurrent waits', () => {
   });
 
   it('do not use up the starts in which a job goes first while they poll for half an hour', async () => {
-    w.f.storage.capabilities = { ...w.f.storage.capabilities, ranks: true };
     await w.start(async (ctx) => {
       await Promise.all([children(ctx, 'text', HOUR / 2), children(ctx, 'images', HOUR / 2)]);
       await ctx.waitForSignal('approve');

@@ -220,9 +220,6 @@ it.each([
 describe('Large values', () => {
   const MIB = 1024 * 1024;
   const ofSize = (bytes: number) => () => 'x'.repeat(bytes - 2);
-  beforeEach(() => {
-    w.f.storage.capabilities = { ...w.f.storage.capabilities, largeSaves: true };
-  });
 
   it('can have 1 MiB each, also under a long name', async () => {
     await w.start((ctx) => ctx.step('é'.repeat(255), ofSize(MIB)).then(() => ctx.step('embed', ofSize(MIB + 1))), ONCE);

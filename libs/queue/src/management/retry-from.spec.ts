@@ -11,7 +11,6 @@ let w: Workflow;
 
 beforeEach(async () => {
   w = await Workflow.create();
-  w.f.storage.capabilities = { ...w.f.storage.capabilities, edits: true };
 });
 afterEach(() => w.f.close());
 

@@ -143,6 +143,7 @@ describe('Declared schedules', () => {
       await start(another(often, {}, { workers: 1 }));
     }
     expect((await ids()).length).toBeLessThanOrEqual(3);
+    await others.splice(0)[0]!.finish();
     await fixture.queue.resume('default');
     fixture.handle('report', { schedules: often }); // This job never finishes.
     await start();
@@ -291,6 +292,7 @@ describe('Declared schedules', () => {
   });
 
   it('cannot be paused on a storage without shared records', async () => {
+    fixture.storage.keepOnlyCore();
     fixture.handle('report', { schedules: NIGHTLY });
     await expect(fixture.queue.schedules.pause('report:nightly')).rejects.toMatchObject({ field: 'name' });
   });
@@ -300,7 +302,6 @@ describe('Declared schedules', () => {
 
     beforeEach(async () => {
       fixture.handle('report', { schedules: NIGHTLY });
-      jest.replaceProperty(fixture.storage, 'capabilities', { ...fixture.storage.capabilities, records: true });
       await fixture.queue.schedules.pause(NAME);
     });
 

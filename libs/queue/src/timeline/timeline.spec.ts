@@ -11,7 +11,6 @@ describe('the timeline of a job', () => {
   let zero: number;
   beforeEach(async () => {
     f = await PoolFixture.create({ random: () => 1 });
-    f.storage.capabilities = { ...f.storage.capabilities, signals: true };
     zero = f.clock.wallMs();
     f.pool.start();
   });
@@ -81,7 +80,6 @@ describe('the timeline of a job', () => {
       (ctx) => ctx.step('it', () => Promise.reject(new Error('503')), { maxAttempts: 2, backoff: { delayMs: () => 60_000 } }),
     ],
   ])('shows "%s" for the call that a clean-up has interrupted', async (row, handler) => {
-    f.storage.capabilities = { ...f.storage.capabilities, cleanUps: true };
     f.registry.register('main', (_, ctx) => handler(ctx), { onCancel: (_, ctx) => ctx.sleep('settle', 5000) });
     await f.queue.enqueue({ id: 'job', type: 'main' });
     await reached('delayed', 1);
@@ -126,7 +124,6 @@ describe('the timeline of a job', () => {
   });
 
   it('loads a value above 64 KiB only if it is asked for by name', async () => {
-    f.storage.capabilities = { ...f.storage.capabilities, largeSaves: true };
     const [small, large] = ['s'.repeat(65_534), 'l'.repeat(500_000)];
     await start(async (ctx) => {
       await ctx.step('small', () => small);

@@ -9,7 +9,6 @@ import { JobFailedError, ResultTimeoutError } from './results.js';
 let f: PoolFixture;
 beforeEach(async () => {
   f = await PoolFixture.create();
-  f.storage.capabilities = { ...f.storage.capabilities, retention: true, edits: true };
 });
 afterEach(() => f.close());
 

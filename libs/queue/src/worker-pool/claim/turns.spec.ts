@@ -42,7 +42,7 @@ function addPeer(status: Partial<ProcessStatus> = {}, missingAfterMs = 3_600_000
 
 async function start(options: WorkerPoolOptions = {}, prepare: () => unknown = addPeer, handler?: HandlerOptions): Promise<void> {
   f = await PoolFixture.create({ clock: realClock, ...options });
-  f.storage.capabilities = { ...f.storage.capabilities, shared: true, records: true, broadcasts: true };
+  f.storage.share();
   const claim = f.storage.claim.bind(f.storage);
   f.storage.claim = (request) => claim(claims[claims.push(request) - 1]!);
   f.handle('job', handler);

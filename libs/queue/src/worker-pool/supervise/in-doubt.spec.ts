@@ -153,7 +153,20 @@ describe('in an outage of three leases', () => {
     await recover();
     expect(busy()).toBe(0);
     await expectUndecided();
-    expect((await f.storage.saved(id, { of: 'steps' })).values).toEqual([]);
+    const marker = { name: 'orchd:stopped:1', state: null, text: expect.stringContaining('"cause":"outage"') };
+    expect((await f.storage.saved(id, { of: 'steps' })).values).toEqual([marker]);
+  });
+
+  it('a handler that throws in doubt saves nothing on an adapter that has only the core', async () => {
+    await start();
+    f.storage.keepOnlyCore();
+    const save = jest.spyOn(f.storage, 'save');
+    await run(fail);
+    await outage();
+    await finish();
+    await recover();
+    await expectUndecided();
+    expect(save).not.toHaveBeenCalled();
   });
 
   it('a failure counts again once the lease has been renewed', async () => {

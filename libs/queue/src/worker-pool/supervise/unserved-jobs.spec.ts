@@ -35,7 +35,6 @@ describe('UnservedJobsWatch', () => {
 
   it('warns once about a move into its storage that has not finished', async () => {
     fixture = await PoolFixture.create();
-    fixture.storage.capabilities = { ...fixture.storage.capabilities, records: true };
     await fixture.storage.changeRecord({ kind: 'migration-unfinished', name: 'source', text: 'wal:/data' });
     fixture.pool.start();
     await pass(60_000);
