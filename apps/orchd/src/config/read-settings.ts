@@ -7,6 +7,7 @@ import {
   isServiceLink,
   readVariable,
   shownText,
+  unselectedStorageErrors,
   withBareNames,
 } from '@orchd/storage/internal';
 import { Option, type Command } from 'commander';
@@ -91,12 +92,10 @@ export function readSettings(argv: readonly string[], variables: NodeJS.ProcessE
 function storageProblems(given: readonly GivenSetting[], { storage, dataDir = '' }: Settings): string[] {
   if (storage !== 'wal') return [];
   const isGiven = (flag: string): boolean => given.some(({ definition, text }) => definition.flag === flag && Boolean(text));
-  const problems = ['redis', 'postgres', 'remote']
-    .filter((kind) => isGiven(`${kind}-url`) && !isGiven('storage'))
-    .map((kind) => {
-      const remedy = `Set --storage ${kind} (ORCHD_STORAGE=${kind}), or select wal to keep the jobs in the data directory`;
-      return `--${kind}-url (${environmentName(`${kind}-url`)}): is set, but no storage is selected. ${remedy}`;
-    });
+  const sourceOf = (kind: string): string | undefined =>
+    isGiven(`${kind}-url`) ? `--${kind}-url (${environmentName(`${kind}-url`)})` : undefined;
+  const errors = isGiven('storage') ? [] : unselectedStorageErrors(sourceOf, (kind) => `--storage ${kind} (ORCHD_STORAGE=${kind})`);
+  const problems = errors.map(({ message }) => message);
   try {
     checkExpanded('--data-dir (ORCHD_DATA_DIR)', dataDir);
   } catch (error) {
