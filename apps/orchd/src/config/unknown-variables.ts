@@ -1,5 +1,4 @@
-import leven from 'leven';
-import { environmentName, isServiceLink, isSet, misspelledVariables, misspellingOf, namesOf } from '@orchd/storage/internal';
+import { environmentName, isServiceLink, isSet, misspelledVariables, misspellingOf, nameDistance, namesOf } from '@orchd/storage/internal';
 import { SETTING_TABLE } from './setting-table.js';
 
 /** Matches the names that people are likely to guess for the token variable. */
@@ -23,7 +22,9 @@ export function unknownVariables(env: NodeJS.ProcessEnv, hasFlag: (flag: string)
     if (!normalized.startsWith('ORCHD_') || known.includes(name) || isServiceLink(name, text)) continue;
     if (misspelled.some((found) => found.name === name)) continue;
     const isToken = TOKEN_BY_ANOTHER_NAME.test(normalized);
-    const nearest = isToken ? token.name : known.reduce((best, next) => (leven(normalized, next) < leven(normalized, best) ? next : best));
+    const nearest = isToken
+      ? token.name
+      : known.reduce((best, next) => (nameDistance(normalized, next) < nameDistance(normalized, best) ? next : best));
     if (isToken && text !== '' && !isSet(token, env)) misspelled.push({ name, problem: misspellingOf(token.name) });
     else warnings.push(`${name}: is not an orchd setting; the closest one is ${nearest}`);
   }

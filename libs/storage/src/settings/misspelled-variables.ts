@@ -1,3 +1,4 @@
+import { nameDistance } from './name-distance.js';
 import { bareName, environmentText } from './setting-text.js';
 
 /** Kubernetes sets these variables in every pod for Services with names such as `orchd` or `orchd-redis`. */
@@ -30,11 +31,11 @@ export function misspelledVariables(env: NodeJS.ProcessEnv, known: readonly Know
     const name = bareName(written);
     const normalized = name.toUpperCase().replaceAll('-', '_');
     // An environment can have thousands of variables, so most of them are ruled out by their first letters.
-    if (edits(normalized.slice(0, PREFIX.length), PREFIX) > MAX_EDITS) return [];
+    if (!isWithin(MAX_EDITS, normalized.slice(0, PREFIX.length), PREFIX)) return [];
     if (known.some((setting) => namesOf(setting).includes(name)) || !env[written] || isServiceLink(name, env[written])) return [];
     const [meant] = known
       .filter((setting) => resembles(normalized, setting.name) && !isSet(setting, env))
-      .sort((a, b) => edits(normalized, a.name) - edits(normalized, b.name));
+      .sort((a, b) => nameDistance(normalized, a.name) - nameDistance(normalized, b.name));
     if (meant === undefined) return [];
     return [{ name, problem: normalized === 'ORCHD_REDIS_PORT' ? PORT_ADVICE : misspellingOf(meant.name) }];
   });
@@ -56,16 +57,10 @@ export function isSet(setting: KnownVariable, env: NodeJS.ProcessEnv): boolean {
 function resembles(name: string, setting: string): boolean {
   const isShort = setting.length <= SHORT_NAME;
   const maxEdits = (isShort ? 1 : MAX_EDITS) - (name.startsWith(PREFIX) ? 0 : 1);
-  return (isShort ? [setting] : [setting, `${setting}_FILE`]).some((candidate) => edits(name, candidate) <= maxEdits);
+  return (isShort ? [setting] : [setting, `${setting}_FILE`]).some((candidate) => isWithin(maxEdits, name, candidate));
 }
 
-/** Counts the edits between two names, and stops above `limit`. Unlike in the Levenshtein distance, a swap of two letters is one edit. */
-function edits(a: string, b: string, limit: number = MAX_EDITS): number {
-  if (a === b) return 0;
-  const [[a0, a1], [b0, b1]] = [a, b];
-  if (a0 === b0) return edits(a.slice(1), b.slice(1), limit);
-  if (limit === 0) return 1;
-  const rest = (inA: number, inB: number): number => edits(a.slice(inA), b.slice(inB), limit - 1);
-  const isSwap = a0 === b1 && a1 === b0;
-  return 1 + Math.min(rest(1, 0), rest(0, 1), isSwap ? rest(2, 2) : rest(1, 1));
+/** Comparing the lengths first keeps a very long name cheap. */
+function isWithin(maxEdits: number, a: string, b: string): boolean {
+  return Math.abs(a.length - b.length) <= maxEdits && nameDistance(a, b) <= maxEdits;
 }
