@@ -2,7 +2,7 @@ import { expect, it, jest } from '@jest/globals';
 
 // The ids of children are sorted by a hash of their parent's id, so a round repeats only if generated ids do.
 let ids = 0;
-jest.unstable_mockModule('../../libs/storage/src/contract/job-id.js', () => ({
+jest.unstable_mockModule('../../libs/storage/src/runtime/job-id.js', () => ({
   newJobId: () => `01a00000-0000-7000-8000-${String(++ids).padStart(12, '0')}`,
 }));
 const { Audit, playRound } = await import('./round.js');

@@ -2,7 +2,7 @@
 import { unsupported } from './contract/capabilities.js';
 import type { StorageAdapter } from './contract/index.js';
 import { changeEach, checkJobsChange } from './contract/job-changes.js';
-import { checkEnqueue } from './contract/new-job.js';
+import { checkEnqueue } from './contract/checks/new-job.js';
 import { overlay } from './encryption/overlay.js';
 
 /** Returns an adapter that rejects the features that its own copy of the contract does not know. */

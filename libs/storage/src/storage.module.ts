@@ -3,7 +3,7 @@ import type { ConfigurableModuleAsyncOptions, DynamicModule, OnApplicationShutdo
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
-import { realClock, sleep } from './contract/real-time.js';
+import { realClock, sleep } from './runtime/real-time.js';
 import { createStorage } from './storage.factory.js';
 import { resolveLockWait, resolveSetting, type StorageSettings } from './settings/storage.settings.js';
 import { storageLocation } from './settings/storage-location.js';

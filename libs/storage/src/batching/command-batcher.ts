@@ -1,5 +1,5 @@
 import { OrchdError } from '../contract/index.js';
-import { realClock, setImmediate } from '../contract/real-time.js';
+import { realClock, setImmediate } from '../runtime/real-time.js';
 
 export interface BatcherOptions<Op, Reply> {
   /**

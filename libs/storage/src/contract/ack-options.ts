@@ -2,7 +2,7 @@ import { InvalidArgumentError } from './errors.js';
 import type { RemoveOption } from './job-management.js';
 import { checkBroadcast, type Broadcast } from './shared-records.js';
 import type { Transaction, TransactionOption } from './storage-types.js';
-import { checkObject } from './value-checks.js';
+import { checkObject } from './checks/value-checks.js';
 
 /** The options of `StorageAdapter.ack`. */
 export interface AckOptions<T = Transaction> extends TransactionOption<T>, RemoveOption {

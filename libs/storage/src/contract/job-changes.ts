@@ -1,9 +1,9 @@
 // The call that applies one action to many jobs, and its default implementation.
-import { checkStates } from './arguments.js';
+import { checkStates } from './checks/arguments.js';
 import type { CancelOptions } from './job-management.js';
 import { LIMITS } from './job-record.js';
 import type { StorageAdapter } from './storage-adapter.js';
-import { checkChoice, checkFlag, checkId, checkInteger, checkObject } from './value-checks.js';
+import { checkChoice, checkFlag, checkId, checkInteger, checkObject } from './checks/value-checks.js';
 
 const METHODS: readonly JobsChange['method'][] = ['cancel', 'promote', 'redrive', 'deleteJob'];
 

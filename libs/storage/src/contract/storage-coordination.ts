@@ -1,5 +1,5 @@
-import { checkScheduleChange, checkScheduleQuery } from './arguments.js';
-import { ownString } from './own-string.js';
+import { checkScheduleChange, checkScheduleQuery } from './checks/arguments.js';
+import { ownString } from '../runtime/own-string.js';
 import { checkBroadcast, checkKind, checkRecordChange, checkRecordQuery } from './shared-records.js';
 import type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 import { StorageBackend } from './storage-backend.js';

@@ -1,6 +1,6 @@
 // Keeps a process that lacks the key setting from storing plain text in an encrypted storage.
 import { InvalidArgumentError, OrchdError, type StorageAdapter } from '../contract/index.js';
-import { processWide } from '../contract/process-wide.js';
+import { processWide } from '../runtime/process-wide.js';
 import { KEY_RECORDS, NO_KEY } from './ciphertext.js';
 import { SINCE } from './key-check.js';
 import { overlay } from './overlay.js';

@@ -1,8 +1,8 @@
 // Encrypts new jobs. Their fingerprints depend on a key, so recognizing a repeat needs the key of the job that is stored (R11).
 import { hasCode, InvalidArgumentError, LIMITS, OrchdError } from '../contract/index.js';
 import type { JobMeta, JobRecord, NewJob, StorageAdapter } from '../contract/index.js';
-import { checkMeta } from '../contract/new-job.js';
-import { checkText } from '../contract/value-checks.js';
+import { checkMeta } from '../contract/checks/new-job.js';
+import { checkText } from '../contract/checks/value-checks.js';
 import type { Cipher } from './cipher.js';
 import { keyIdOf, NO_KEY } from './ciphertext.js';
 

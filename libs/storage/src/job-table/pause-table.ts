@@ -1,5 +1,5 @@
 import { InvalidArgumentError, LIMITS } from '../contract/index.js';
-import { ownString } from '../contract/own-string.js';
+import { ownString } from '../runtime/own-string.js';
 import type { Now, PauseEvent, TimedPause } from './job-event.js';
 
 interface Pause {

@@ -1,6 +1,6 @@
 import { LIMITS, tooManySchedules } from '../contract/index.js';
 import type { ScheduleChange, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
-import { isExtendedSchedule } from '../contract/arguments.js';
+import { isExtendedSchedule } from '../contract/checks/arguments.js';
 import { IdIndex } from './id-index.js';
 import type { ScheduleEvent, StandaloneEntry } from './job-event.js';
 import { TimerHeap } from './timer-heap.js';

@@ -1,6 +1,6 @@
-import { keptLogLines } from '../contract/arguments.js';
+import { keptLogLines } from '../contract/checks/arguments.js';
 import { EMPTIED_PAYLOAD, fitsSavedValue, LIMITS, type JobState, type RecordedError } from '../contract/index.js';
-import { ownString } from '../contract/own-string.js';
+import { ownString } from '../runtime/own-string.js';
 import type { JobEntry } from './job-entry.js';
 import type { CancelEvent, ClaimEvent, Now, ProgressEvent, SettleEvent } from './job-event.js';
 

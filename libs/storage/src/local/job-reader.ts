@@ -1,9 +1,9 @@
-import { setDeadline } from '../contract/deadline.js';
+import { setDeadline } from '../runtime/deadline.js';
 import { fillsPage } from '../contract/job-management.js';
 import { OrchdError } from '../contract/index.js';
 import type { Clock, JobPage, JobRecord, ListQuery, SavedPage, SavedQuery, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
 import type { CheckedSignalQuery, StoredSignal } from '../contract/index.js';
-import { nextTurn } from '../contract/real-time.js';
+import { nextTurn } from '../runtime/real-time.js';
 import { scanJobs, type JobTable } from '../job-table/index.js';
 import type { Journal } from './journal.js';
 

@@ -1,5 +1,5 @@
 import { LIMITS, systemClock, type ClaimRequest, type Clock, type JobRecord, type Lease } from '../contract/index.js';
-import { realClock } from '../contract/real-time.js';
+import { realClock } from '../runtime/real-time.js';
 import type { JobEntry, JobTable, Now } from '../job-table/index.js';
 import { selectionOf } from '../long-poll/claim-lines.js';
 import { AWAITED_BATCHES } from '../long-poll/promoter.js';

@@ -1,5 +1,5 @@
 import os from 'node:os';
-import { realClock } from '../contract/real-time.js';
+import { realClock } from '../runtime/real-time.js';
 
 /** Smaller differences are noise, because some systems report their uptime in whole seconds. */
 const MIN_SUSPENSION_MS = 2000;

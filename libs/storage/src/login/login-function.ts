@@ -1,5 +1,5 @@
 import { InvalidArgumentError, OrchdError } from '../contract/index.js';
-import { clearTimeout, setTimeout } from '../contract/real-time.js';
+import { clearTimeout, setTimeout } from '../runtime/real-time.js';
 import type { ExpiringCredentials, LoginAttempt, LoginSource } from './login-source.js';
 
 /** A cloud's SDK can take several seconds for its first token. */

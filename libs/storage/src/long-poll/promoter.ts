@@ -1,4 +1,4 @@
-import { waitAtMost } from '../contract/deadline.js';
+import { waitAtMost } from '../runtime/deadline.js';
 import type { Clock } from '../contract/index.js';
 
 /** The result of making one batch of due jobs ready. */

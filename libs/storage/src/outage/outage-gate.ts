@@ -1,5 +1,5 @@
 import { hasCode, MAX_TIMER_MS, OrchdError, type Clock, type RecordChange, type StorageHealth } from '../contract/index.js';
-import { clearInterval, setInterval } from '../contract/real-time.js';
+import { clearInterval, setInterval } from '../runtime/real-time.js';
 import { LeaseGrace } from './lease-grace.js';
 
 export interface OutageGateOptions {

@@ -1,4 +1,4 @@
-import { setDeadline, waitAtMost } from '../contract/deadline.js';
+import { setDeadline, waitAtMost } from '../runtime/deadline.js';
 import type { Clock } from '../contract/index.js';
 
 /** A server counts as unwritable once a probe has waited this long, and no other write has succeeded in that time. */

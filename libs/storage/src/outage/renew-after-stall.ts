@@ -1,4 +1,4 @@
-import { setDeadline } from '../contract/deadline.js';
+import { setDeadline } from '../runtime/deadline.js';
 import type { Clock, ExtendOutcome, Lease, StorageAdapter } from '../contract/index.js';
 
 /** A healthy storage must have time to answer, or a job that stalls in every delivery would be released forever. */

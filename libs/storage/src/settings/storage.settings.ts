@@ -1,6 +1,6 @@
 import { InvalidArgumentError, type Clock, type StorageAdapter } from '../contract/index.js';
 import { rephrased } from '../contract/errors.js';
-import { checkFlag, checkInteger, refuseUnknownOptions } from '../contract/value-checks.js';
+import { checkFlag, checkInteger, refuseUnknownOptions } from '../contract/checks/value-checks.js';
 import { NO_KEY } from '../encryption/ciphertext.js';
 import { parseKeys } from '../encryption/key-list.js';
 import type { Credentials, ExpiringCredentials } from '../login/login-source.js';

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { MAX_LINE_MESSAGES } from './protocol.js';
-import { setImmediate } from '../contract/real-time.js';
+import { setImmediate } from '../runtime/real-time.js';
 
 const LINE_FEED = 0x0a;
 /** A line takes no further message once it has this many characters. */

@@ -1,7 +1,7 @@
 import { constants } from 'node:buffer';
 import type { Socket } from 'node:net';
 import { OrchdError, type StorageHealth } from '../contract/index.js';
-import { realClock } from '../contract/real-time.js';
+import { realClock } from '../runtime/real-time.js';
 import { Channel, type Message } from './channel.js';
 import { STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 

@@ -1,7 +1,7 @@
-import { setDeadline } from '../contract/deadline.js';
+import { setDeadline } from '../runtime/deadline.js';
 import type { BroadcastListener, ClaimRequest, JobRecord, Lease, StorageCapabilities, StorageEvent } from '../contract/index.js';
 import { hasCode, type StorageHealth } from '../contract/index.js';
-import { clearInterval, setInterval, setTimeout, sleep } from '../contract/real-time.js';
+import { clearInterval, setInterval, setTimeout, sleep } from '../runtime/real-time.js';
 import { BroadcastListeners } from '../contract/shared-records.js';
 import type { Message } from './channel.js';
 import type { Connection } from './connection.js';

@@ -4,7 +4,7 @@ import { HEALTH_EVERY_MS, STREAM_PROTOCOL, type Hello, type Notice } from './pro
 import { RepeatableClaims } from './repeatable-claims.js';
 import type { ServableStorage } from './repeated-enqueue.js';
 import { Session, type CallInterceptor, type SessionHost } from './session.js';
-import { clearInterval, setInterval } from '../contract/real-time.js';
+import { clearInterval, setInterval } from '../runtime/real-time.js';
 
 /** Serves an open storage to other processes. The caller accepts and authenticates the connections. */
 export class StorageServer {

@@ -1,6 +1,6 @@
 import type { RedisOptions } from 'ioredis';
 import type { Clock } from '../../contract/index.js';
-import { checkInteger } from '../../contract/value-checks.js';
+import { checkInteger } from '../../contract/checks/value-checks.js';
 import type { LoginSource } from '../../login/login-source.js';
 
 /** Options of the Redis storage. The adapter's constructor throws `invalid_argument` for an invalid value. */

@@ -1,7 +1,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { Socket } from 'node:net';
-import { setDeadline } from '../../contract/deadline.js';
+import { setDeadline } from '../../runtime/deadline.js';
 import { OrchdError } from '../../contract/index.js';
 import { Connection } from '../../stream/connection.js';
 import { STREAM_PROTOCOL } from '../../stream/protocol.js';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { InvalidArgumentError, type StorageCapabilities, type StorageHealth } from '../../contract/index.js';
-import { sleep } from '../../contract/real-time.js';
+import { sleep } from '../../runtime/real-time.js';
 import { LOCAL_CAPABILITIES } from '../../local/journal.js';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../settings/storage.settings.js';
 import type { Connection } from '../../stream/connection.js';

@@ -1,6 +1,6 @@
 import { OrchdError, systemClock } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth, StorageState } from '../../contract/index.js';
-import { realClock } from '../../contract/real-time.js';
+import { realClock } from '../../runtime/real-time.js';
 import { JobEntry, SavedEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import { LOCAL_CAPABILITIES } from '../../local/index.js';
 import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';

@@ -1,6 +1,6 @@
 import type { JobRecord } from '../../contract/index.js';
-import { MAX_LEADING_STARTS } from '../../contract/ranks.js';
-import { CLEAN_UP_VALUE } from '../../contract/saved-values.js';
+import { MAX_LEADING_STARTS } from '../../engine/ranks.js';
+import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
 import assert from '../assert.js';
 import { rejects, rejectsField } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';

@@ -1,4 +1,4 @@
-import { newJobId } from '../../contract/job-id.js';
+import { newJobId } from '../../runtime/job-id.js';
 import type { JobRecord, NewJob } from '../../contract/index.js';
 import { clocks } from '../chapters/clocks.js';
 import { durability } from '../chapters/durability.js';

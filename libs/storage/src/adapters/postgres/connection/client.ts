@@ -1,8 +1,8 @@
 import pg from 'pg';
 import { parse as parseArray } from 'postgres-array';
-import { setDeadline } from '../../../contract/deadline.js';
+import { setDeadline } from '../../../runtime/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
-import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
+import { clearTimeout, setTimeout } from '../../../runtime/real-time.js';
 import type { Credentials } from '../../../login/login-source.js';
 import { urlParameters, type Database } from '../postgres-options.js';
 import { connectionError, isRejectedLogin, messageOf } from './server-errors.js';

@@ -1,5 +1,5 @@
 import { OrchdError } from '../../../contract/index.js';
-import { clearInterval, setInterval } from '../../../contract/real-time.js';
+import { clearInterval, setInterval } from '../../../runtime/real-time.js';
 import { isConnectionLimit, messageOf } from './server-errors.js';
 import { LANES, type Lane } from './statement.sql.js';
 

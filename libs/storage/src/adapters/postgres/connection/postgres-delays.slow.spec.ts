@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
-import { realClock } from '../../../contract/real-time.js';
+import { realClock } from '../../../runtime/real-time.js';
 import { ServedStorage } from '../../../stream/served-storage.fixture.js';
 import { ManualClock } from '../../../testing/index.js';
 import type { PostgresStorageOptions } from '../postgres-options.js';

@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 import pg from 'pg';
-import { realClock } from '../../../contract/real-time.js';
+import { realClock } from '../../../runtime/real-time.js';
 import { ManualClock } from '../../../testing/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';

@@ -1,4 +1,4 @@
-import { realClock } from '../../../contract/real-time.js';
+import { realClock } from '../../../runtime/real-time.js';
 import { sqlState } from './server-errors.js';
 import { SERVER } from './session.sql.js';
 import { NOW } from './statement.sql.js';

@@ -1,5 +1,5 @@
 import type { JobRecord } from '../../../contract/index.js';
-import { setImmediate } from '../../../contract/real-time.js';
+import { setImmediate } from '../../../runtime/real-time.js';
 import type { Ack } from './ack-statements.js';
 
 /** The acks that one claim has taken. The claim must call one of the two functions. */

@@ -1,7 +1,7 @@
 // What ranks and kept slots need on PostgreSQL in addition to the conformance kit.
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
-import { CLEAN_UP_VALUE } from '../../../contract/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../../engine/saved-values.js';
 import { ManualClock } from '../../../testing/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';

@@ -1,8 +1,8 @@
 import type { Redis } from 'ioredis';
-import { setDeadline } from '../../../contract/deadline.js';
+import { setDeadline } from '../../../runtime/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
-import { inCleanContext } from '../../../contract/clean-context.js';
-import { clearTimeout, realClock, setTimeout } from '../../../contract/real-time.js';
+import { inCleanContext } from '../../../runtime/clean-context.js';
+import { clearTimeout, realClock, setTimeout } from '../../../runtime/real-time.js';
 import type { ExpiringCredentials } from '../../../login/login-source.js';
 import type { Script, ScriptMode } from '../lua/script.js';
 import type { Connected } from './connector.js';

@@ -1,7 +1,7 @@
 import type { Redis, RedisOptions } from 'ioredis';
 import { isIP } from 'node:net';
 import nodeTls, { type ConnectionOptions } from 'node:tls';
-import { setDeadline } from '../../../contract/deadline.js';
+import { setDeadline } from '../../../runtime/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
 import type { ExpiringCredentials, LoginSource } from '../../../login/login-source.js';
 import { createClient, NODE_TIMEOUT_MS, replyWithin } from './ioredis-client.js';

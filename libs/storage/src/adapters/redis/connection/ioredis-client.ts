@@ -1,5 +1,5 @@
 import { Redis, type RedisOptions } from 'ioredis';
-import { setDeadline } from '../../../contract/deadline.js';
+import { setDeadline } from '../../../runtime/deadline.js';
 
 /** How long to wait for a Sentinel or a Cluster node before trying the next one. */
 export const NODE_TIMEOUT_MS = 1000;

@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types';
 import { MAX_TIMER_MS } from '../../../contract/index.js';
-import { inCleanContext } from '../../../contract/clean-context.js';
-import { realClock, sleep } from '../../../contract/real-time.js';
+import { inCleanContext } from '../../../runtime/clean-context.js';
+import { realClock, sleep } from '../../../runtime/real-time.js';
 import type { ExpiringCredentials, LoginSource } from '../../../login/login-source.js';
 import type { Connection } from './connection.js';
 import { isRejectedLogin } from './connector.js';

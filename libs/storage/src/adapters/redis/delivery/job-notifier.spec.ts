@@ -1,5 +1,5 @@
 import { systemClock } from '../../../contract/index.js';
-import { nextTurn } from '../../../contract/real-time.js';
+import { nextTurn } from '../../../runtime/real-time.js';
 import type { ReconnectingClient } from '../connection/reconnecting-client.js';
 import { KeyNames } from '../schema/key-names.js';
 import { JobNotifier } from './job-notifier.js';

@@ -1,5 +1,5 @@
 import type { Clock, Lease } from '../../../contract/index.js';
-import { nextTurn } from '../../../contract/real-time.js';
+import { nextTurn } from '../../../runtime/real-time.js';
 import type { KeyNames } from '../schema/key-names.js';
 import type { ReconnectingClient } from '../connection/reconnecting-client.js';
 import type { Connection } from '../connection/connection.js';

@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
-import { checkNewJob } from '../../../contract/new-job.js';
+import { checkNewJob } from '../../../contract/checks/new-job.js';
 import { managedWalk, walk } from '../../../testing/chapters/walk.js';
 import { describeChapters } from '../../../testing/describe-storage-adapter.js';
 import { SeededRandom } from '../../../testing/seeded-random.js';

@@ -1,5 +1,5 @@
 import type { NewJob } from '../../../contract/index.js';
-import { checkNewJob } from '../../../contract/new-job.js';
+import { checkNewJob } from '../../../contract/checks/new-job.js';
 import { encodePlain } from './enqueue-calls.js';
 import type { JobOptions } from '../schema/format.js';
 

@@ -1,4 +1,4 @@
-import { RANK } from '../../../contract/ranks.js';
+import { RANK } from '../../../engine/ranks.js';
 import { lazyModule } from './script.js';
 
 /**

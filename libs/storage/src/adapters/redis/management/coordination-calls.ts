@@ -1,7 +1,7 @@
 // Reads and changes schedules and shared records.
 import { LIMITS, tooManySchedules } from '../../../contract/index.js';
 import type { RecordChange, RecordQuery, ScheduleChange, ScheduleQuery, ScheduleRecord, SharedRecord } from '../../../contract/index.js';
-import { isExtendedSchedule } from '../../../contract/arguments.js';
+import { isExtendedSchedule } from '../../../contract/checks/arguments.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { nameRange } from '../schema/record-codec.js';
 import { changeRecord, listRecords, sweepRecords } from './records.lua.js';

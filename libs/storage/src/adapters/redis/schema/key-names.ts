@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from '../../../contract/index.js';
-import { describePattern } from '../../../contract/pattern-wording.js';
+import { describePattern } from '../../../contract/checks/pattern-wording.js';
 
 const PREFIX_PATTERN = /^[A-Za-z0-9_.-]{1,64}$/;
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { ClaimRequest, LeaseHolder } from '../../../contract/index.js';
-import { sleep } from '../../../contract/real-time.js';
+import { sleep } from '../../../runtime/real-time.js';
 import type { CallName } from '../../../stream/protocol.js';
 import { StorageServer } from '../../../stream/storage-server.js';
 import type { WalStorageAdapter } from '../wal.adapter.js';

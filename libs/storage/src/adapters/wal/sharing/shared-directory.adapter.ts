@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
-import { setDeadline } from '../../../contract/deadline.js';
+import { setDeadline } from '../../../runtime/deadline.js';
 import { hasCode, OrchdError, type Durability, type StorageCapabilities, type StorageHealth } from '../../../contract/index.js';
-import { processWide } from '../../../contract/process-wide.js';
-import { clearInterval, setInterval, sleep } from '../../../contract/real-time.js';
+import { processWide } from '../../../runtime/process-wide.js';
+import { clearInterval, setInterval, sleep } from '../../../runtime/real-time.js';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../../settings/storage.settings.js';
 import { Connection } from '../../../stream/connection.js';
 import { ForwardingAdapter } from '../../../stream/forwarding-adapter.js';

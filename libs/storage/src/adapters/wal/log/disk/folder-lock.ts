@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import path from 'node:path';
 import { OrchdError } from '../../../../contract/errors.js';
-import { clearInterval, realClock, setInterval, sleep } from '../../../../contract/real-time.js';
+import { clearInterval, realClock, setInterval, sleep } from '../../../../runtime/real-time.js';
 import { unavailable } from '../recovery/damage.js';
 import { isOpenInThisProcess } from './file-lock.js';
 import { LOCK_NAME } from '../segments/file-names.js';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { systemClock } from '../../../../contract/clock.js';
+import { systemClock } from '../../../../runtime/clock.js';
 import { codeOf, numbered } from '../log.fixture.js';
 import { nodeFileSystem } from './node-file-system.js';
 import { WriteAheadLog } from '../write-ahead-log.js';

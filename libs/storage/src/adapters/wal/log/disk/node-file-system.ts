@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { realClock, sleep } from '../../../../contract/real-time.js';
+import { realClock, sleep } from '../../../../runtime/real-time.js';
 import { INCOMPLETE_NAME } from '../segments/file-names.js';
 import { isLockEnforced, openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { hasCode } from '../../../../contract/errors.js';
-import { setImmediate } from '../../../../contract/real-time.js';
+import { setImmediate } from '../../../../runtime/real-time.js';
 import { BatchKind, type DecodedBatch } from '../segments/batch-codec.js';
 import { LogDamagedError, unavailable } from './damage.js';
 import { segmentName } from '../segments/file-names.js';

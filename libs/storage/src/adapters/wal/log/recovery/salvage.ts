@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../contract/clock.js';
+import type { Clock } from '../../../../runtime/clock.js';
 import { InvalidArgumentError } from '../../../../contract/errors.js';
 import { unavailable } from './damage.js';
 import { segmentName, sortFolder } from '../segments/file-names.js';

@@ -1,5 +1,5 @@
 import path from 'node:path';
-import type { Clock } from '../../../../contract/clock.js';
+import type { Clock } from '../../../../runtime/clock.js';
 import { OrchdError } from '../../../../contract/errors.js';
 import { lacksSpace, isTransient } from '../recovery/damage.js';
 import { draftName, spareName } from './file-names.js';

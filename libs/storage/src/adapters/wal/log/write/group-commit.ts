@@ -1,6 +1,6 @@
-import type { Clock } from '../../../../contract/clock.js';
+import type { Clock } from '../../../../runtime/clock.js';
 import { OrchdError } from '../../../../contract/errors.js';
-import { clearImmediate, setImmediate } from '../../../../contract/real-time.js';
+import { clearImmediate, setImmediate } from '../../../../runtime/real-time.js';
 import { batchBytes, BatchKind, FRAME_BYTES } from '../segments/batch-codec.js';
 import { isTransient, unavailable } from '../recovery/damage.js';
 import type { SegmentAllocator, ShortWrite } from '../segments/segment-allocator.js';

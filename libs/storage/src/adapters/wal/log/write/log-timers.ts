@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../contract/clock.js';
+import type { Clock } from '../../../../runtime/clock.js';
 import { BatchKind } from '../segments/batch-codec.js';
 import type { GroupCommit } from './group-commit.js';
 import type { SegmentAllocator } from '../segments/segment-allocator.js';

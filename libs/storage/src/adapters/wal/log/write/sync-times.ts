@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../contract/clock.js';
+import type { Clock } from '../../../../runtime/clock.js';
 import type { OpenFile } from '../disk/file-system.js';
 import type { Warn } from '../recovery/repair.js';
 

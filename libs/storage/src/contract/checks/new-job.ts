@@ -1,14 +1,14 @@
 // Validates the arguments of `enqueue` and fills in the defaults.
-import { checkJobSupported } from './capabilities.js';
-import { InvalidArgumentError, OrchdError } from './errors.js';
+import { checkJobSupported } from '../capabilities.js';
+import { InvalidArgumentError, OrchdError } from '../errors.js';
 import { checkGroup } from './group-options.js';
-import { newJobId } from './job-id.js';
-import { LIMITS, type BackoffBounds, type JobMeta, type Lease } from './job-record.js';
-import { ownString } from './own-string.js';
+import { newJobId } from '../../runtime/job-id.js';
+import { LIMITS, type BackoffBounds, type JobMeta, type Lease } from '../job-record.js';
+import { ownString } from '../../runtime/own-string.js';
 import { describePattern } from './pattern-wording.js';
-import { DEFAULT_BACKOFF } from './retries.js';
-import type { StorageCapabilities } from './storage-status.js';
-import type { CheckedJob, NewJob } from './storage-types.js';
+import { DEFAULT_BACKOFF } from '../retries.js';
+import type { StorageCapabilities } from '../storage-status.js';
+import type { CheckedJob, NewJob } from '../storage-types.js';
 import { checkChoice, checkDuration, checkFlag, checkId, checkInteger, checkKey, checkLease, checkObject } from './value-checks.js';
 import { checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
 

@@ -1,8 +1,8 @@
 // Validates arguments and options, for every package. Each check throws an InvalidArgumentError for the given field.
-import { InvalidArgumentError, rephrased } from './errors.js';
+import { InvalidArgumentError, rephrased } from '../errors.js';
 import { counterpartOf } from './foreign-options.js';
-import { LIMITS, type Lease } from './job-record.js';
-import { ownString } from './own-string.js';
+import { LIMITS, type Lease } from '../job-record.js';
+import { ownString } from '../../runtime/own-string.js';
 import { describePattern } from './pattern-wording.js';
 
 /** The format of a job id (R13). */

@@ -1,6 +1,6 @@
 // The job of a schedule's run has the id `TYPE:NAME:TIME` if a handler declares the schedule, and `schedule:NAME:TIME` if it is stored.
 // Types and names can contain colons. An extra run of a schedule with `overlap: 'skip'` ends with `.SECOND-RANDOM` instead of `:TIME`.
-import type { JobRecord } from './job-record.js';
+import type { JobRecord } from '../contract/job-record.js';
 
 const STORED_PREFIX = 'schedule:';
 /** The copy of a run that was started over has a random id, and keeps the run's time in this entry of its metadata. */

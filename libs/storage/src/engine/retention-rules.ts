@@ -1,4 +1,4 @@
-import type { PrunePolicy } from './storage-types.js';
+import type { PrunePolicy } from '../contract/storage-types.js';
 
 /** The name of the rule for all queues that have no limits of their own. No queue has this name. */
 export const OTHER_QUEUES = '';

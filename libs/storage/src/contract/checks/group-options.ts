@@ -1,9 +1,9 @@
 // Validates the group of a job, and the override of a group.
-import { requireCapability } from './capabilities.js';
-import type { GroupOverride, GroupRate, JobGroup } from './composition.js';
-import { InvalidArgumentError } from './errors.js';
-import { LIMITS } from './job-record.js';
-import type { StorageCapabilities } from './storage-status.js';
+import { requireCapability } from '../capabilities.js';
+import type { GroupOverride, GroupRate, JobGroup } from '../composition.js';
+import { InvalidArgumentError } from '../errors.js';
+import { LIMITS } from '../job-record.js';
+import type { StorageCapabilities } from '../storage-status.js';
 import { checkFlag, checkInteger, checkKey, checkObject } from './value-checks.js';
 
 export function checkGroup(group: JobGroup): JobGroup {

@@ -1,5 +1,5 @@
-import { OrchdError } from './errors.js';
-import type { JobRecord, JobState } from './job-record.js';
+import { OrchdError } from '../contract/errors.js';
+import type { JobRecord, JobState } from '../contract/job-record.js';
 
 /** Creates the error with which `cancel` and `redrive` reject a job that is not in one of their `states` (R43). */
 export function jobIsInOtherState(id: string, states: readonly JobState[]): OrchdError {

@@ -1,9 +1,9 @@
 // What the storages share about saved values. The rules are R23, R26, R40 and R41 in docs/internals/rules.md.
-import { fitsSavedValue } from './arguments.js';
-import { OrchdError } from './errors.js';
-import { LIMITS } from './job-record.js';
-import { ownString } from './own-string.js';
-import type { SavedValue } from './storage-types.js';
+import { fitsSavedValue } from '../contract/checks/arguments.js';
+import { OrchdError } from '../contract/errors.js';
+import { LIMITS } from '../contract/job-record.js';
+import { ownString } from '../runtime/own-string.js';
+import type { SavedValue } from '../contract/storage-types.js';
 
 /** A page takes no further value once it has this size. */
 export const SAVED_PAGE_BYTES = 1024 * 1024;

@@ -1,4 +1,4 @@
-import type { JobCounts, JobState, StorageFigures, StorageHealth } from './index.js';
+import type { JobCounts, JobState, StorageFigures, StorageHealth } from '../contract/index.js';
 
 /** The alert OrchdStorageFills has the same threshold. */
 const FILLING_FROM = 0.75;

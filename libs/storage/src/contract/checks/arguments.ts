@@ -1,14 +1,14 @@
 // Validates the arguments of every contract method except `enqueue`, which new-job.ts covers.
-import { requireCapability } from './capabilities.js';
-import { InvalidArgumentError } from './errors.js';
-import type { DeleteOptions, JobFilters, JobUpdate } from './job-management.js';
-import { JOB_ERROR_CODES, JOB_STATES, LIMITS, type JobError, type JobState } from './job-record.js';
+import { requireCapability } from '../capabilities.js';
+import { InvalidArgumentError } from '../errors.js';
+import type { DeleteOptions, JobFilters, JobUpdate } from '../job-management.js';
+import { JOB_ERROR_CODES, JOB_STATES, LIMITS, type JobError, type JobState } from '../job-record.js';
 import { checkMeta } from './new-job.js';
-import { ownString } from './own-string.js';
-import type { StorageCapabilities } from './storage-status.js';
-import { SAVED_KINDS } from './storage-types.js';
-import type { ClaimRequest, ExtendRequest, LeaseHolder, ListQuery, NackDisposition, PrunePolicy, SavedQuery } from './storage-types.js';
-import type { ReleaseOptions, ScheduleChange, ScheduleQuery, Transaction } from './storage-types.js';
+import { ownString } from '../../runtime/own-string.js';
+import type { StorageCapabilities } from '../storage-status.js';
+import { SAVED_KINDS } from '../storage-types.js';
+import type { ClaimRequest, ExtendRequest, LeaseHolder, ListQuery, NackDisposition, PrunePolicy, SavedQuery } from '../storage-types.js';
+import type { ReleaseOptions, ScheduleChange, ScheduleQuery, Transaction } from '../storage-types.js';
 import { checkChoice, checkDuration, checkFlag, checkInteger, checkKey, checkLease, checkLimit, checkObject } from './value-checks.js';
 import { checkPattern, checkQueue, checkText, fitsUtf8, ID_PATTERN, NAME_PATTERN, QUEUE_PATTERN } from './value-checks.js';
 import { refuseUnknownOptions, SCHEDULE_PATTERN, TYPE_PATTERN } from './value-checks.js';
