@@ -9,8 +9,8 @@ interface ScheduleRun {
 }
 
 /**
- * Marks the request for a regular or an extra run. The group that prevents overlaps stays out of the request itself, because version 1.1.0
- * sends the same run without it, and the storage must recognize that as a repeat.
+ * Marks the request for a regular or an extra run. The group that prevents overlaps stays out of the request itself, because a process with another
+ * `overlap` can send the same run without it, and the storage must recognize that as a repeat.
  */
 export function asScheduleRun(request: JobRequest, name: string, skipsOverlap: boolean): JobRequest {
   const run: ScheduleRun = { groupKey: skipsOverlap ? scheduleGroupKey(name) : undefined };

@@ -3,7 +3,6 @@ import { InvalidArgumentError, OrchdError, type StorageAdapter } from '../contra
 import { processWide } from '../runtime/process-wide.js';
 import { KEY_RECORDS, NO_KEY } from './ciphertext.js';
 import { SINCE } from './key-check.js';
-import { overlay } from './overlay.js';
 
 /** The adapters whose key setting is `none`. The factory sees one again, without that setting, if its result is passed on as `adapter`. */
 const plainOnPurpose = processWide('plainOnPurpose', new WeakSet<StorageAdapter>());
@@ -11,33 +10,16 @@ const plainOnPurpose = processWide('plainOnPurpose', new WeakSet<StorageAdapter>
 /** Lets an adapter that has a key setting open an encrypted storage. */
 export function allowEncrypted(storage: StorageAdapter, keys: readonly string[]): void {
   if (keys.length === 0) plainOnPurpose.add(storage);
-  if (hasOpenCheck(storage)) storage.setOpenCheck(undefined);
+  storage.setOpenCheck(undefined);
 }
 
-/** Resolves with a storage whose `open` rejects if a process has ever encrypted it. An adapter that is already open is checked at once. */
-export async function rejectingEncrypted(storage: StorageAdapter): Promise<StorageAdapter> {
+/** Makes `open` reject if a process has ever encrypted the storage. An adapter that is already open is checked at once. */
+export async function rejectEncrypted(storage: StorageAdapter): Promise<void> {
   const { kind, encryptionKeyIds } = storage.capabilities;
   // The keys of a `remote` storage belong to its service.
-  if (kind === 'memory' || kind === 'remote' || encryptionKeyIds || plainOnPurpose.has(storage)) return storage;
+  if (kind === 'memory' || kind === 'remote' || encryptionKeyIds || plainOnPurpose.has(storage)) return;
   if (['open', 'full'].includes(storage.health().state)) await assertNeverEncrypted(storage);
-  if (hasOpenCheck(storage)) {
-    storage.setOpenCheck(() => assertNeverEncrypted(storage));
-    return storage;
-  }
-  return overlay(storage, {
-    async open() {
-      await storage.open();
-      await assertNeverEncrypted(storage).catch(async (error: unknown) => {
-        await storage.close();
-        throw error;
-      });
-    },
-  });
-}
-
-/** An adapter that extends its own copy of 1.1.0 does not inherit the hook. */
-function hasOpenCheck(storage: Partial<StorageAdapter>): boolean {
-  return storage.setOpenCheck !== undefined;
+  storage.setOpenCheck(() => assertNeverEncrypted(storage));
 }
 
 async function assertNeverEncrypted(storage: StorageAdapter): Promise<void> {

@@ -1,5 +1,5 @@
 import { hasCode, OrchdError } from '../contract/index.js';
-import type { AckOptions, EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
+import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
 import { GENERATED_KEY_PREFIX } from '../contract/signals.js';
 import { invoke, type CallName } from './protocol.js';
 
@@ -21,8 +21,6 @@ type RepeatedSignal = readonly [id: string, name: string, text: string, options:
 /** Executes a call whose arguments have the form in which the stream carries them. It starts before this function returns. */
 export function execute(storage: ServableStorage, name: CallName, args: readonly unknown[]): Promise<unknown> {
   if (name === 'signal' && args[4] === true) return signalAgain(storage, ...(args as RepeatedSignal));
-  // A client of 1.1.0 sends the broadcast of an ack a second time unless the response is `true`.
-  if (name === 'ack' && (args[2] as AckOptions | undefined)?.broadcast !== undefined) return invoke(storage, name, args).then(() => true);
   const isRepeat = name === 'enqueue' && args[2] !== undefined;
   return isRepeat ? enqueueAgain(storage, ...(args as RepeatedEnqueue)) : invoke(storage, name, args);
 }

@@ -79,8 +79,7 @@ export class StorageClient {
     if (name === 'onBroadcast') return this.#listen(args[0] as string, args[1] as BroadcastListener);
     const value = await this.#send(name, args);
     if (CALLS[name].ends) this.options.emit({ type: 'ended', id: typeof args[0] === 'string' ? args[0] : (args[0] as Lease).id });
-    // The `true` in the response to an ack is meant for clients of 1.1.0.
-    return name === 'ack' || (value === null && !NULLABLE.has(name)) ? undefined : value;
+    return value === null && !NULLABLE.has(name) ? undefined : value;
   }
 
   /** Call this while there is no connection, when this process has become the server. */
@@ -111,8 +110,7 @@ export class StorageClient {
     const leaseMs = this.options.capabilities().leasesExpire ? request.leaseMs : 0;
     const holder = request.holder ?? [`${this.options.id}:${number}`, leaseMs];
     if (signal?.aborted) return Promise.resolve([]);
-    // Without the second argument, a server of 1.1.0 withholds the jobs that have to clean up.
-    const response = this.#send('claim', [{ ...request, holder }, true]) as Promise<JobRecord[]>;
+    const response = this.#send('claim', [{ ...request, holder }]) as Promise<JobRecord[]>;
     return new Promise((resolve, reject) => {
       const forget = (): boolean => {
         signal?.removeEventListener('abort', stop);

@@ -10,7 +10,7 @@ export function expireAt(key: string, time: string): string {
   return `redis.call('ZADD', NS .. 'expiries', int(${time}), string.sub(${key}, #NS + 1))`;
 }
 
-/** Deletes up to `limit` expired keys. It checks their values, because version 1.1.0 changes them without updating `expiries`. Requires `READ_HOLD`. */
+/** Deletes up to `limit` expired keys. It checks their values, because version 1.1.0 stored them without updating `expiries`. Requires `READ_HOLD`. */
 export const SWEEP_EXPIRED = `
 local function sweep_expired(limit)
   local names = redis.call('ZRANGEBYSCORE', NS .. 'expiries', '-inf', '(' .. NOW, 'LIMIT', 0, limit)

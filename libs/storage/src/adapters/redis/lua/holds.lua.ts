@@ -68,7 +68,7 @@ local function index_pause(name, paused_until)
   local key = composed_key('paused', string.match(name, '^%S*'))
   redis.call('ZADD', key, int(paused_until), name)
   redis.call('ZREMRANGEBYSCORE', key, '-inf', NOW)
-  -- Version 1.1.0 sets a TTL.
+  -- Version 1.1.0 stored this key with a TTL.
   redis.call('PERSIST', key)
 end
 
