@@ -45,7 +45,7 @@ export async function stopWait(queue: QueueService, storage: StorageAdapter, id:
   if (wait === undefined) throw new OrchdError('conflict', 'this wait has already finished');
   if (wait.kind === 'signal' && wait.until === undefined)
     throw new OrchdError('conflict', 'a wait for a signal without a timeout cannot be stopped');
-  return queue.stopWait(id, wait);
+  return queue.queueParts.actions.stopWait(id, wait);
 }
 
 async function findPending(queue: QueueService, storage: StorageAdapter, id: string, waitId: string): Promise<PendingWait | undefined> {

@@ -147,7 +147,7 @@ export class MetricsController {
   @Operation({ id: 'getMetrics', scope: 'read', anyQuery: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
-    await this.queue.backlogRefresh.run();
+    await this.queue.queueParts.backlogRefresh.run();
     const snapshot = new Snapshot(this.storage);
     // Lower bounds would look like a backlog that has shrunk.
     const listing = snapshot.cached.then((recent) => (recent?.counts === null ? [] : this.slotWaits.queues(snapshot)));

@@ -30,7 +30,7 @@ export class StatsController {
   @Operation({ id: 'getStats', scope: 'read', responses: { 200: 'The statistics.' } })
   @NoStore()
   async get(@Req() http: HttpRequest): Promise<StatsDto> {
-    await this.queue.backlogRefresh.run();
+    await this.queue.queueParts.backlogRefresh.run();
     const maxAgeMs = maxStaleMs(http);
     const recent = await new Snapshot(this.storage, maxAgeMs).cached;
     const [stats, unserved] = await Promise.all([

@@ -44,7 +44,7 @@ export class QueuesController {
   @Operation({ id: 'listQueues', scope: 'read', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   @NoStore()
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
-    await this.queue.backlogRefresh.run();
+    await this.queue.queueParts.backlogRefresh.run();
     const withLimits = (queues: QueueDto[]) => withRateLimits(queues, this.queue.fleet, this.storage);
     const hasStates = readQuery(ListQueuesQueryDto, http).states !== undefined;
     const snapshot = new Snapshot(this.storage, hasStates ? maxStaleMs(http) : 0);

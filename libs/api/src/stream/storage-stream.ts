@@ -98,7 +98,7 @@ export class StorageStream {
   /** A client stores the change of a job's wait itself, unless it cannot read the job. */
   async #changeWait(name: 'promote' | 'updateJob', [id, update]: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
     const until = name === 'promote' ? 0 : checkUpdate(update as JobUpdate).runAt;
-    return until === undefined || !this.queue ? run() : this.queue.changeWait(id as string, until, run);
+    return until === undefined || !this.queue ? run() : this.queue.queueParts.actions.changeWait(id as string, until, run);
   }
 
   async #pauseAsWorker(held: HeldJobs, queue: string, forMs: number): Promise<void> {
