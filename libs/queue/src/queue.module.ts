@@ -81,7 +81,7 @@ function retentionHooks(storage: StorageAdapter, { queues }: HandlerRegistry, { 
         const queue = new QueueService(storage, registry, { ...options, enqueueMiddleware }, pool instanceof WorkerPool ? pool : null);
         lifecycle.deferCalls(queue.schedules, { preview: true });
         lifecycle.deferCalls(queue.fleet, {});
-        return lifecycle.deferCalls(queue, { expireAfterMsOf: true, processStats: true, onModuleDestroy: true });
+        return lifecycle.deferCalls(queue, { processStats: true, onModuleDestroy: true });
       },
     },
     {

@@ -1,6 +1,5 @@
 import { afterEach, expect, it } from '@jest/globals';
 import { createQueue, type JobContext } from '@orchd/queue/standalone';
-import type { StorageAdapter } from '@orchd/storage/core';
 import { ManualClock } from '@orchd/storage/testing';
 import { setImmediate } from 'node:timers/promises';
 import { allClear, silentProblems, type Facts } from '../problems/index.js';
@@ -91,7 +90,7 @@ it.each([null, 'x', [null], [{ id: 7, type: 'sync', quietMs: 1e9 }]].map((runs) 
     await add(1, 'hang');
     await pass(2);
     const text = JSON.stringify({ status: { id: 'bad', queues: {}, quietRuns }, missingAfterMs: MINUTE_MS });
-    await (queue as unknown as { storage: StorageAdapter }).storage.changeRecord({ kind: 'process', name: 'bad', text });
+    await queue.internals.storage.changeRecord({ kind: 'process', name: 'bad', text });
     expect(await queue.fleet.processes()).toHaveLength(2);
     expect(await titles()).toEqual(['A run of sync is overdue']);
   },

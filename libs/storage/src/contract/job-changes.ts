@@ -1,8 +1,7 @@
 // The call that applies one action to many jobs, and its default implementation.
 import { checkStates } from './checks/arguments.js';
-import type { CancelOptions } from './job-management.js';
+import type { CancelOptions, QuietOption } from './job-management.js';
 import { LIMITS } from './job-record.js';
-import type { StorageAdapter } from './storage-adapter.js';
 import { checkChoice, checkFlag, checkId, checkInteger, checkObject } from './checks/value-checks.js';
 
 const METHODS: readonly JobsChange['method'][] = ['cancel', 'promote', 'redrive', 'deleteJob'];
@@ -16,6 +15,9 @@ export interface JobsChange extends Pick<CancelOptions, 'states' | 'force'> {
 /** The error with which the method would reject, false if `deleteJob` would resolve with false, and true otherwise. */
 export type ChangeOutcome = boolean | Error;
 
+/** The methods of an adapter that change one job. */
+type SingleChanges = Record<JobsChange['method'], (id: string, options: CancelOptions & Partial<QuietOption>) => Promise<unknown>>;
+
 export function checkJobsChange(ids: readonly string[], change: JobsChange): JobsChange {
   checkInteger('ids.length', ids.length, 0, LIMITS.list);
   for (const id of ids) checkId('id', id);
@@ -26,7 +28,7 @@ export function checkJobsChange(ids: readonly string[], change: JobsChange): Job
 
 /** The calls are concurrent, so that the adapter can send them to its server or disk together. */
 export function changeEach(
-  adapter: StorageAdapter,
+  adapter: SingleChanges,
   ids: readonly string[],
   { method, states, force }: JobsChange,
 ): Promise<ChangeOutcome[]> {

@@ -2,7 +2,16 @@
 import type { Clock } from '../runtime/clock.js';
 import { InvalidArgumentError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';
-import { checkFlag, checkInteger, checkLimit, checkObject, checkPattern, checkText, fitsUtf8, NAME_PATTERN } from './checks/value-checks.js';
+import {
+  checkFlag,
+  checkInteger,
+  checkLimit,
+  checkObject,
+  checkPattern,
+  checkText,
+  fitsUtf8,
+  NAME_PATTERN,
+} from './checks/value-checks.js';
 
 /** A small named string that all processes of a storage can read, such as a heartbeat or a setting. */
 export interface SharedRecord {

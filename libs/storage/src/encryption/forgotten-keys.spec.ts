@@ -74,7 +74,10 @@ describe('an encrypted storage', () => {
 
   it('rejects an adapter that is too old for the check', async () => {
     const adapter = Object.assign(newAdapter(), { setOpenCheck: undefined, overrideGroup: undefined });
-    await expect(createStorage({ adapter })).rejects.toMatchObject({ field: 'adapter', message: expect.stringContaining('2.0.0 or later') });
+    await expect(createStorage({ adapter })).rejects.toMatchObject({
+      field: 'adapter',
+      message: expect.stringContaining('2.0.0 or later'),
+    });
   });
 
   it('leaves the check of a remote storage to its service', async () => {
