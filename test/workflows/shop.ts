@@ -1,4 +1,4 @@
-// The processes of a shop: workers that run the order example of docs/guides/steps.md, and a web server that does not know the handler.
+// The processes of a shop: workers that run the order example of docs/guides/clean-ups.md, and a web server without the handler.
 import { transformSync } from '@swc/core';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
