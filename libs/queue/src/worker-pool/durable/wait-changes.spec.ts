@@ -144,6 +144,6 @@ describe('a parent that was enqueued with a child, and is retried right after th
 
   it('continues if it is run now', async () => {
     await f.queue.runNow(ID);
-    expect((await f.inState(ID, 'dead')).error?.message).toContain('child child is active');
+    expect((await f.inState(ID, 'dead')).error?.message).toContain('child child is still active at the deadline of the wait');
   });
 });
