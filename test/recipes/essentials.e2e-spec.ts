@@ -87,7 +87,7 @@ describe('a schedule', () => {
     const queue = await open({ handlers: { report: { handle: () => undefined, schedules: { nightly: { cron: '0 3 * * *' } } } } });
     await queue.enqueue({ id: 'other', type: 'report', delayMs: DAY_MS });
     await queue.drain();
-    await managing.section('Bulk actions: retry all failed jobs, or empty a queue').block(1, {}, { queue });
+    await managing.section('Bulk actions: retry all failed jobs, or empty a queue').block(2, {}, { queue });
     expect((await queue.list()).jobs).toMatchObject([
       { id: 'other', state: 'cancelled' },
       { id: expect.stringMatching(/^report:nightly:/), state: 'delayed' },
