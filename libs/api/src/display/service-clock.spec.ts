@@ -1,7 +1,7 @@
 import { ServiceClock } from './service-clock.js';
 
 const NOW = Date.UTC(2030, 0, 1, 12, 0, 0, 700);
-const DATE = { date: new Date(NOW).toUTCString() };
+const TIME = { 'orchd-time': String(NOW) };
 
 /** Returns how far the clock is from the service's time after one response. */
 async function errorAfter(skewMs: number, headers: Record<string, string>, latencyMs = 10): Promise<number> {
@@ -16,15 +16,15 @@ async function errorAfter(skewMs: number, headers: Record<string, string>, laten
 
 describe('ServiceClock', () => {
   it.each([180_000, -180_000])('corrects a clock that is off by %d ms', async (skewMs) => {
-    expect(Math.abs(await errorAfter(skewMs, DATE))).toBeLessThan(2000);
+    expect(Math.abs(await errorAfter(skewMs, TIME))).toBeLessThanOrEqual(10);
   });
 
   it.each([
-    ['a fast response', DATE, 10],
-    ['a slow response', DATE, 30_000],
-    ['a response without a date', {}, 10],
-    ['an invalid date', { date: 'today' }, 10],
-    ['a cached response', { date: new Date(NOW - 60_000).toUTCString(), age: '60' }, 10],
+    ['a fast response', TIME, 10],
+    ['a slow response', TIME, 30_000],
+    ['an error page of a proxy whose clock is wrong', { date: new Date(NOW - 60_000).toUTCString() }, 10],
+    ['an invalid time', { 'orchd-time': 'today' }, 10],
+    ['a cached response', { 'orchd-time': String(NOW - 60_000), age: '60' }, 10],
   ])('leaves a correct clock unchanged after %s', async (_, headers, latencyMs) => {
     expect(await errorAfter(0, headers, latencyMs)).toBe(0);
   });

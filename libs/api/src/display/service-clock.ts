@@ -1,5 +1,5 @@
-/** The `Date` header has whole seconds, and a server can reuse it for another second. */
-const PRECISION_MS = 2000;
+/** Holds the service's time in epoch milliseconds. The `Date` header cannot, because a proxy such as nginx replaces it with its own time. */
+export const TIME_HEADER = 'orchd-time';
 
 /** Estimates the service's time for a client. Every timestamp in a response comes from that clock, and the client's own can be wrong. */
 export class ServiceClock {
@@ -15,10 +15,10 @@ export class ServiceClock {
   async observe(send: () => Promise<Response>): Promise<Response> {
     const sentAt = this.localMs();
     const response = await send();
-    const date = Date.parse(response.headers.get('date') ?? '');
-    // A response from a proxy's cache has the date of an earlier request.
-    if (Number.isNaN(date) || Number(response.headers.get('age')) > 0) return response;
-    const [least, most] = [date - this.localMs(), date + PRECISION_MS - sentAt];
+    const time = Number.parseInt(response.headers.get(TIME_HEADER) ?? '', 10);
+    // A response from a proxy's cache has the time of an earlier request.
+    if (Number.isNaN(time) || Number(response.headers.get('age')) > 0) return response;
+    const [least, most] = [time - this.localMs(), time - sentAt];
     this.#offsetMs = Math.min(Math.max(this.#offsetMs, least), most);
     return response;
   }

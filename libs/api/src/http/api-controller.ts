@@ -22,6 +22,7 @@ import { HttpErrorFilter, markAnswered, RouteErrorFilter } from './http-error.fi
 import type { HttpReply } from './http-message.js';
 import { InputGuard } from './input.guard.js';
 import { requiredScope } from './operation.js';
+import { TimeGuard } from './time.guard.js';
 
 /**
  * Keeps the application's global interceptors from wrapping, caching or serializing responses. Nest cannot exempt a route from them, so
@@ -75,7 +76,7 @@ export function isOrchdRoute(context: Pick<ExecutionContext, 'getClass'>): boole
 export function ApiController(path: string, { tag, isPage = false }: ControllerOptions = {}): ClassDecorator {
   return applyDecorators(
     Controller({ path, version: VERSION_NEUTRAL }),
-    UseGuards(AccessGuard, InputGuard),
+    UseGuards(TimeGuard, AccessGuard, InputGuard),
     UseFilters(RouteErrorFilter),
     SetMetadata(PAGE, isPage),
     SetMetadata(TAG, tag),
