@@ -120,3 +120,29 @@ describe('a handler that snoozes after a saved failure', () => {
     expect([(await w.finish()).state, w.ran]).toEqual(['done', ['ship', 'refund']]);
   });
 });
+
+describe('middleware that is still busy after the handler has finished', () => {
+  beforeEach(async () => {
+    await w.f.close();
+    w = await Workflow.create({ middleware: [(_job, _ctx, next) => next().finally(() => turns(50))] });
+  });
+
+  it('does not make the next step of another branch a response', async () => {
+    const mail = (ctx: WorkflowContext) => ctx.step('render', () => turns()).then(() => ctx.step('mail', w.work('mail')));
+    await w.start((ctx) => Promise.all([ctx.step('ship', w.work('ship', 1)), mail(ctx)]));
+    expect((await w.finish()).result).toEqual(['ship', 'mail']);
+  });
+
+  it('does not hide steps that were never awaited', async () => {
+    await w.start((ctx) => ['ada', 'grace'].forEach((name) => void ctx.step(name, () => turns(100))));
+    const { state, error } = await w.finish();
+    expect([state, error?.message]).toEqual(['dead', expect.stringContaining("did not await ctx.step('ada')")]);
+  });
+
+  it('does not hide snoozes after a saved failure', async () => {
+    const handler = order((ctx) => refund(ctx).then(raise(new SnoozeJob(1000))));
+    let starts = 0;
+    await w.start((ctx) => (++starts > 15 ? null : handler(ctx)));
+    expect([(await w.finish()).state, starts]).toEqual(['dead', 11]);
+  });
+});

@@ -21,11 +21,15 @@ export function runWithMiddleware(
   const view = jobWith(record, parsePayload(record.payload));
   const ctx = new DeliveryContext(view, record.attempts + 1, delivery);
   if (middleware.length === 0) return inCleanContext(() => asKeyHolder(record, () => handle(view, ctx)));
-  const core = (job: Job): unknown => {
+  const core = async (job: Job): Promise<unknown> => {
     // The job may have timed out, been cancelled or lost its lease while the middleware was busy.
     if (delivery.abandonIfInDoubt() || !delivery.isActive || delivery.cancelRequested) ctx.signal.throwIfAborted();
     if (job?.id !== record.id) throw new Error('middleware must pass next() a copy of the job, or nothing');
-    return delivery.whenLeased(() => handle(job, ctx));
+    try {
+      return await delivery.whenLeased(() => handle(job, ctx));
+    } finally {
+      delivery.exit?.finished();
+    }
   };
   return inCleanContext(() => asKeyHolder(record, () => runChain<Job, DeliveryContext, unknown>(middleware, view, ctx, core)));
 }
