@@ -56,11 +56,27 @@ describe('a handler in a file without runIn', () => {
         export const queue = await createQueue({ storage: 'memory', handlers, autoStart: ${autoStart} });
         if (${!autoStart}) queue.workerPool.start();`,
       'job.mjs': `import { queue } from './queue.mjs';
-        export const handle = async () => (await queue.waitFor((await queue.enqueue({ type: 'other' })).id, { timeoutMs: 300 })).state;`,
+        export async function handle() {
+          const [{ id }] = await queue.internals.storage.enqueue([{ queue: 'default', type: 'other', payload: 'null' }]);
+          return (await queue.waitFor(id, { timeoutMs: 300 })).state;
+        }`,
       'app.mjs': `import { queue } from './queue.mjs';
         console.log(await queue.enqueueAndWait({ type: 'job' }));
         await queue.close();`,
     };
     expect(await outputOf(files, 'app.mjs')).toBe('ready');
+  });
+
+  it('cannot enqueue a job into its own copy of a memory storage, where nothing would run it', async () => {
+    const files = {
+      'queue.mjs': `import { createQueue } from '${ORCHD}';
+        export const queue = await createQueue({ storage: 'memory', handlers: { job: new URL('job.mjs', import.meta.url), other: () => null } });`,
+      'job.mjs': `import { queue } from './queue.mjs';
+        export const handle = () => queue.enqueue({ type: 'other' }).then(() => 'accepted', (error) => error.message);`,
+      'app.mjs': `import { queue } from './queue.mjs';
+        console.log(await queue.enqueueAndWait({ type: 'job' }));
+        await queue.close();`,
+    };
+    expect(await outputOf(files, 'app.mjs')).toMatch(/^storage: .*Use a shared storage/);
   });
 });

@@ -1,4 +1,4 @@
-import { OrchdError, systemClock, type Clock, type EnqueueOutcome, type StorageAdapter } from '@orchd/storage/core';
+import { InvalidArgumentError, OrchdError, systemClock, type Clock, type EnqueueOutcome, type StorageAdapter } from '@orchd/storage/core';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
@@ -28,6 +28,9 @@ import { EmptyWait, type ScheduleRunner, type UntilEmptyOptions, type WaitHost }
 import type { WorkerPool } from './worker-pool.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 
+const LOST_IN_COPY =
+  "is in the memory of a handler's own process or thread, so nothing would run the job. Use a shared storage, or enqueue it with ctx.children";
+
 /** The public methods that the parts call themselves, so that a subclass or a spy sees those calls too. */
 interface QueueFacade extends ScheduledQueue {
   enqueue(request: JobRequest, options?: { sentAs?: unknown; validate?: boolean }): Promise<EnqueueOutcome>;
@@ -56,6 +59,8 @@ export class QueueParts {
   readonly emptyWaitHost: WaitHost;
   /** Dates the requests that replace a payload. */
   requestClock: Clock;
+  /** Whether a handler's file has created this copy of the queue, which runs no jobs. */
+  isCopy = false;
   readonly #waits: JobWaits;
   #isClosed = false;
 
@@ -128,8 +133,9 @@ export class QueueParts {
     return this.#isClosed || (this.pool?.draining ?? false);
   }
 
-  /** Throws `draining` if a job that is added now could be lost. */
+  /** Throws if a job that is added now could be lost. */
   assertAccepting(): void {
+    if (this.isCopy && !this.storage.capabilities.persistent) throw new InvalidArgumentError('storage', LOST_IN_COPY);
     // Running handlers may still enqueue. Otherwise they would fail, and all their work would be repeated after the restart.
     if (!this.isDraining || this.pool?.isBusy) return;
     // A job that the storage keeps is run by the next process.
