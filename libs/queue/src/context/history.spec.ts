@@ -226,6 +226,11 @@ describe('Large values', () => {
     expect((await w.finish()).error!.message).toContain(`must not exceed ${MIB} bytes as JSON, but has ${MIB + 1} (in step 'embed')`);
   });
 
+  it('are rejected without being serialized if a string exceeds the limit of any value', async () => {
+    await w.start((ctx) => ctx.step('report', () => ({ rows: 7, text: 'x'.repeat(17 * MIB) })), ONCE);
+    expect((await w.finish()).error!.message).toContain(`value.text: must not exceed ${MIB} bytes as JSON (in step 'report')`);
+  });
+
   it('can have 16 MiB together, across deliveries, and a cursor counts once', async () => {
     await w.start(async (ctx) => {
       for (let i = 1; i <= 16; i++) {
