@@ -413,3 +413,11 @@ describe('a wait for a marked job', () => {
     expect(await storage.get('a')).toBeNull();
   });
 });
+
+it.each([undefined, null, 5])('rejects the id %s without announcing it, which would terminate the process', async (id) => {
+  await turns();
+  sent = [];
+  await expect(waits.forJob(id as never, HOUR)).rejects.toMatchObject({ code: 'invalid_argument', field: 'id' });
+  await turns();
+  expect(sent).toEqual([]);
+});

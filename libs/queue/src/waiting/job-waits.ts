@@ -158,7 +158,7 @@ export class JobWaits implements WaitHost {
   }
 
   async #run(wait: JobWait, { id, timeoutMs }: WaitPlan, signal: AbortSignal | undefined, announces: boolean): Promise<Job | null> {
-    const isKnown = timeoutMs > 0 && !this.#isClosed && ID_PATTERN.test(id);
+    const isKnown = timeoutMs > 0 && !this.#isClosed && typeof id === 'string' && ID_PATTERN.test(id);
     const waits = this.#waits.get(id) ?? new Set();
     this.#waits.set(id, waits.add(wait));
     if (isKnown) this.interest.add(id, this.clock.monoMs() + timeoutMs);
