@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
 import { QueueService, StorageAdapter, type ProcessStatus } from '@orchd/queue';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
+import { NOTICE, SCHEDULE_PAUSED } from '../display/index.js';
 import type { JobDto, JobPageDto } from './job.dto.js';
 
 const HOUR_MS = 3_600_000;
@@ -36,6 +37,11 @@ async function postponeSuspect() {
   for (let crashes = 0; crashes < 3; crashes++) await storage.requeue(await start(request), 'lease_expired');
   await storage.release(await start(request), { inMs: 30_000 });
 }
+async function holdRun() {
+  const lease = await start();
+  await storage.extend([{ lease, log: [SCHEDULE_PAUSED] }], HOUR_MS);
+  await storage.release(lease, { inMs: 30_000 });
+}
 const override = (settings: object) => queue.fleet.overrideQueue('default', settings);
 
 it.each<[string, string, () => Promise<unknown>]>([
@@ -61,6 +67,8 @@ it.each<[string, string, () => Promise<unknown>]>([
   ['children', 'its children', () => add({ children: [{ type: 'order' }] })],
   ['crash_suspect', 'repeated crashes', postponeSuspect],
   ['sleep', 'Sleeping', async () => storage.release(await start(), { inMs: HOUR_MS })],
+  ['sleep', 'schedule to be resumed', holdRun],
+  ['workers_busy', '--notify-url', () => add({ type: NOTICE, queue: 'orchd-notices' })],
   ['retry', 'after: 503', async () => storage.nack(await start(), { code: 'failed', message: '503' }, { retryInMs: HOUR_MS })],
 ])('reports %s (%s) for the job and in the list', async (reason, text, arrange) => {
   await arrange();

@@ -27,16 +27,12 @@ export class RemoteTypes {
     this.#builtIn.add(type);
   }
 
-  isBuiltIn(type: string): boolean {
-    return this.#builtIn.has(type);
-  }
-
   /** Whether this process expects no remote workers. */
   get isEmpty(): boolean {
     return this.#names.size + this.#prefixes.length === 0;
   }
 
   has(type: string): boolean {
-    return this.#names.has(type) || this.isBuiltIn(type) || this.#prefixes.some((prefix) => type.startsWith(prefix));
+    return this.#names.has(type) || this.#builtIn.has(type) || this.#prefixes.some((prefix) => type.startsWith(prefix));
   }
 }

@@ -78,6 +78,14 @@ it('holds a run without using an attempt until its schedule is resumed, and logs
   expect(await queue.waitFor(id)).toMatchObject({ state: 'done' });
 });
 
+it('lets a wait for an empty queue finish while a run is held', async () => {
+  const id = await startRun(pause);
+  await snoozed(id, 1);
+  await queue.runNow(id);
+  await snoozed(id, 2);
+  await expect(queue.untilEmpty({ timeoutMs: 20_000 })).resolves.toBeUndefined();
+});
+
 it.each([
   ['an extra run', undefined, () => queue.schedules.run('shop:sync')],
   ['another job', { key: 'shop', limit: 1 }, () => queue.enqueue({ type: 'other', group: { key: 'shop', limit: 1 } })],

@@ -1,13 +1,15 @@
 // An operator who pauses, deletes or corrects a schedule expects its requests to stop. The command itself cannot ensure that, because a
 // request that is in flight can still fail afterwards.
+import { SCHEDULE_PAUSED } from '@orchd/api/display';
 import { DiscardJob, hasCode, SnoozeJob, type Job, type JobContext, type QueueService, type Schedule } from '@orchd/queue';
 import { parseRunId, scheduleNameOf } from '@orchd/storage/internal';
 import { HTTP } from './http-payload.js';
 
 export type ScheduleReader = Pick<QueueService, 'schedules' | 'groups'>;
 
-const PAUSE_POLL_MS = 30_000;
-const PAUSED = 'its schedule is paused, so the request is not repeated until it is resumed';
+const FIRST_POLL_MS = 30_000;
+/** `untilEmpty` waits for a job that continues within a minute, so shorter polls would block it for the whole pause. */
+const LATER_POLL_MS = 90_000;
 /** On `remote`, a token without the scope `operate` reads schedules with these masks. */
 const MASKED = /\[(secret|redacted)\]/;
 
@@ -28,8 +30,9 @@ export async function assertStillScheduled(job: Job, ctx: Pick<JobContext, 'log'
   if (schedule === null) throw new DiscardJob('its schedule was deleted, so the request is not repeated');
   if (hasOtherUrl(schedule, job)) throw new DiscardJob('its schedule has another URL, so the request is not repeated');
   if (!schedule.paused || (await blocksOtherJobs(job, queue))) return;
-  if (job.log.at(-1) !== PAUSED) ctx.log(PAUSED);
-  throw new SnoozeJob(PAUSE_POLL_MS);
+  if (job.log.at(-1) === SCHEDULE_PAUSED) throw new SnoozeJob(LATER_POLL_MS);
+  ctx.log(SCHEDULE_PAUSED);
+  throw new SnoozeJob(FIRST_POLL_MS);
 }
 
 function hasOtherUrl(schedule: Schedule, job: Job): boolean {
