@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
-import { DiscardJob, type Job, type JobContext } from '@orchd/queue';
+import { NOTICE } from '@orchd/api/display';
+import { DiscardJob, HandlerRegistry, type Job, type JobContext } from '@orchd/queue';
 import { createQueue, type Queue } from '@orchd/queue/standalone';
 import { RemoteWorkers } from '@orchd/queue/internal';
 import { OrchdError } from '@orchd/storage';
@@ -10,8 +11,8 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DeathNotices } from './death-notices.js';
 import { noticeText } from './notice-text.js';
-import { NOTICE, NOTICE_QUEUE } from './notice-worker.js';
 
+const NOTICE_QUEUE = 'orchd-notices';
 const [error, warn] = [jest.fn(), jest.fn()];
 let chat: Server;
 let queue: Queue;
@@ -38,7 +39,7 @@ beforeEach(async () => {
   const { storage } = queue.internals;
   const notifyUrl = new URL(`http://127.0.0.1:${(chat.address() as AddressInfo).port}/s3cret`);
   const queues = [{ name: 'default', workers: null }];
-  notices = new DeathNotices(storage, queue, queue.registry, { notifyUrl, queues, leaseMs: 30_000, shutdownGraceMs: 0 });
+  notices = new DeathNotices(storage, queue, queue.registry, { notifyUrl, queues, leaseMs: 30_000, shutdownGraceMs: 0, role: 'all' });
   remote = new RemoteWorkers(storage, queue.registry, queue, queue.workerPool, { log });
   notices.start(remote.deliveries);
 });
@@ -116,6 +117,25 @@ it('posts and masks a notice that 2.0.0 has stored in the first queue', async ()
   expect(posted).toEqual([{ text: 'orchd: the job a (mail) is dead: `Bearer ［secret］`' }]);
 });
 
+it('does not search the first queue for notices, which would scan its whole backlog on Redis', async () => {
+  const claim = jest.spyOn(queue.internals.storage, 'claim');
+  for (const type of ['mail', 'sms']) await Promise.all([next('done'), queue.enqueue({ type })]);
+  const searched = claim.mock.calls.filter(([{ types }]) => types?.join() === NOTICE).map(([request]) => request.queue);
+  expect(new Set(searched)).toEqual(new Set([NOTICE_QUEUE]));
+});
+
+it('posts and retries a notice of 2.0.0 in a service without workers', async () => {
+  await stop();
+  answer = (response) => response.writeHead(posted.length === 1 ? 500 : 200).end();
+  const backoff = { baseMs: 1, capMs: 1 };
+  const { id } = await queue.enqueue({ type: NOTICE, queue: 'remote', backoff, payload: { id: 'a', type: 'mail', error: 'no' } });
+  const notifyUrl = new URL(`http://127.0.0.1:${(chat.address() as AddressInfo).port}/`);
+  const settings = { notifyUrl, queues: [{ name: 'remote', workers: null }], leaseMs: 30_000, shutdownGraceMs: 0, role: 'api' as const };
+  notices = new DeathNotices(queue.internals.storage, queue, new HandlerRegistry(), settings);
+  notices.start(remote.deliveries);
+  expect(await queue.waitFor(id)).toMatchObject({ state: 'done', attempts: 1 });
+});
+
 it('runs other jobs while the chat is silent, and releases the notice at a shutdown', async () => {
   const isPosted = new Promise((resolve) => (answer = resolve));
   for (const type of ['mail', 'sms']) await queue.enqueue({ type });
@@ -147,6 +167,38 @@ it('outlasts a storage that rejects the notice, its claim and its ack', async ()
   const notice = next('done');
   await queue.runNow('a');
   expect(await notice).toMatchObject({ starts: 1 });
+  expect(posted).toHaveLength(1);
+});
+
+it.each(['billing', 'b'.repeat(64)])('stores the notices of the first queue %s apart from those of other services', async (name) => {
+  const other = await createQueue({
+    storage: 'memory',
+    log: { debug: jest.fn(), warn, error },
+    handlers: { bill: () => new DiscardJob('no') },
+  });
+  const settings = {
+    notifyUrl: new URL('http://127.0.0.1/'),
+    queues: [{ name, workers: null }],
+    leaseMs: 30_000,
+    shutdownGraceMs: 0,
+    role: 'all' as const,
+  };
+  new DeathNotices(other.internals.storage, other, other.registry, settings);
+  await other.enqueue({ type: 'bill' });
+  await other.untilEmpty({ queue: 'default' });
+  const { jobs } = await other.list({ type: NOTICE }).finally(() => other.close());
+  expect(jobs).toMatchObject([{ queue: `orchd-notices-${name}`.slice(0, 64) }]);
+});
+
+it('does not leave notices ready while a busy chat holds them, which would look like a backlog', async () => {
+  answer = (response) => response.writeHead(429, { 'retry-after': '600' }).end();
+  const failed = next('failed');
+  await queue.enqueue({ type: 'mail' });
+  await failed;
+  await queue.enqueue({ type: 'sms' });
+  const held = async () => (await queue.list({ type: NOTICE, state: 'delayed' })).jobs;
+  while ((await held()).length < 2) await sleep(5);
+  expect(await held()).toMatchObject([{ attempts: 1 }, { attempts: 0 }]);
   expect(posted).toHaveLength(1);
 });
 
@@ -198,4 +250,12 @@ it.each([
   ['*no_such* &#64;all', '`*no_such* &#64;all`'],
 ])('keeps %s from being interpreted', (text, shown) => {
   expect(noticeText({ id: text, type: 'http', error: text })).toBe(`orchd: the job ${shown} (http) is dead: ${shown}`);
+});
+
+it.each([
+  ['request to https://chat.example.org/bot1:t0ps3cret/send failed', 'request to https://chat.example.org/… failed'],
+  ['GET http://example.org:8080/hooks/t0ps3cret?a=1', 'GET http://example.org:8080/…'],
+  ['cannot open file:///srv/report.csv', 'cannot open file:///srv/report.csv'],
+])('posts %s without the path of a web address, which can be a secret', (error, shown) => {
+  expect(noticeText({ id: 'a', type: 'mail', error })).toBe(`orchd: the job a (mail) is dead: \`${shown}\``);
 });

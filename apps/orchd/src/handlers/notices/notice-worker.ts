@@ -1,17 +1,25 @@
 import { Logger } from '@nestjs/common';
+import { NOTICE } from '@orchd/api/display';
 import { isTransient, parseStored, type RemoteDeliveries } from '@orchd/queue/internal';
 import { backoffDelayMs, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Settings } from '../../config/settings.js';
 import { NoticeRejected, postNotice } from './post-notice.js';
 
-export const NOTICE = 'orchd.notice';
-/** In a queue of their own, notices are independent of the pauses, rates and limits of other jobs. */
-export const NOTICE_QUEUE = 'orchd-notices';
-
+const MAX_QUEUE_LENGTH = 64;
 const CLAIM_WAIT_MS = 5000;
 const STORAGE_RETRY_MS = 1000;
 const RENEWALS_PER_LEASE = 3;
+
+/**
+ * In a queue of their own, notices are independent of the pauses, rates and limits of other jobs. Services that share a storage can have
+ * different chats, so its name depends on the service's first queue.
+ */
+export function noticeQueue(queues: Settings['queues']): string {
+  const { name } = queues[0]!;
+  return name === 'default' ? 'orchd-notices' : `orchd-notices-${name}`.slice(0, MAX_QUEUE_LENGTH);
+}
 
 interface NoticeWorkerOptions {
   readonly url: URL;
@@ -30,6 +38,8 @@ export class NoticeWorker {
   readonly #log = new Logger(NoticeWorker.name);
   /** The space keeps this worker out of the process list. */
   readonly #owner = `${hostname()}.${process.pid} (notices)`;
+  /** Until this monotonic time, the chat has asked for no further request. */
+  #busyUntilMs = 0;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -37,13 +47,18 @@ export class NoticeWorker {
     private readonly options: NoticeWorkerOptions,
   ) {}
 
-  /** Resolves after the shutdown, and never rejects. While there is no notice, it waits on the last of the queues. */
-  async run(queues: readonly string[]): Promise<void> {
-    const { shutdown } = this.options;
+  /** Resolves after the shutdown or, with `stopsIfEmpty`, if its first claim finds no notice. Never rejects. */
+  async run(queue: string, { stopsIfEmpty = false } = {}): Promise<void> {
+    const { leaseMs, shutdown } = this.options;
+    const request = { queue, types: [NOTICE], limit: 1, owner: this.#owner, leaseMs, signal: shutdown };
+    let mayStop = stopsIfEmpty;
     let isFailing = false;
     while (!shutdown.aborted) {
       try {
-        await this.#deliverFrom(queues);
+        const [job] = await this.storage.claim({ ...request, waitMs: mayStop ? 0 : CLAIM_WAIT_MS });
+        if (job === undefined && mayStop) return;
+        mayStop = false;
+        if (job !== undefined) await this.#deliver(job);
         isFailing = false;
       } catch (error) {
         // The storage reports its own outages.
@@ -54,32 +69,21 @@ export class NoticeWorker {
     }
   }
 
-  /** Delivers at most one notice from each queue. */
-  async #deliverFrom(queues: readonly string[]): Promise<void> {
-    const { leaseMs, shutdown: signal } = this.options;
-    let isIdle = true;
-    for (const [index, queue] of queues.entries()) {
-      if (signal.aborted) return;
-      const waitMs = isIdle && index === queues.length - 1 ? CLAIM_WAIT_MS : 0;
-      const [job] = await this.storage.claim({ queue, types: [NOTICE], limit: 1, owner: this.#owner, leaseMs, waitMs, signal });
-      if (job === undefined) continue;
-      isIdle = false;
-      await this.#deliver(job);
-    }
-  }
-
   async #deliver(job: JobRecord): Promise<void> {
     const { deliveries } = this;
-    const { shutdown, deadline } = this.options;
+    const { deadline } = this.options;
+    // If the other notices stayed ready during that time, they would look like a backlog that lacks workers.
+    const busyMs = Math.ceil(this.#busyUntilMs - performance.now());
+    if (busyMs > 0) return persistently(() => deliveries.release(job, busyMs), deadline);
     const [outcome] = await Promise.allSettled([this.#post(job)]);
     if (outcome.status === 'fulfilled') return persistently(() => deliveries.ack(job, outcome.value), deadline);
     if (deadline.aborted) return deliveries.release(job);
     const error = outcome.reason as Error;
     const waitMs = error instanceof NoticeRejected ? error.waitMs : 0;
     const retryInMs = Math.max(waitMs, backoffDelayMs(job.backoff, job.attempts + 1, Math.random));
-    await persistently(() => deliveries.nack(job, { message: error.message, retryInMs }), deadline);
     // A chat's rate limit applies to the other notices too, but one faulty response must not hold them all for a day.
-    await pause(Math.min(waitMs, job.backoff.capMs), shutdown);
+    this.#busyUntilMs = performance.now() + Math.min(waitMs, job.backoff.capMs);
+    await persistently(() => deliveries.nack(job, { message: error.message, retryInMs }), deadline);
   }
 
   async #post(job: JobRecord): Promise<{ status: number }> {
