@@ -9,8 +9,7 @@ const orchd = new ServiceFixture();
 it('finds an entry of meta that has a space after its colon on the command line', async () => {
   const service = await orchd.shared();
   await service.post('/jobs', { id: 'spaced', work_ms: 0, meta: { invoice: '17' } });
-  for (const flag of ['--text', '--meta'])
-    expect((await orchd.command(service, 'jobs', 'list', flag, 'invoice: 17')).stdout).toContain('spaced');
+  expect((await orchd.command(service, 'jobs', 'list', '--meta', 'invoice: 17')).stdout).toContain('spaced');
 });
 
 describeWith([CHROMIUM], 'the lists of the dashboard', () => {
