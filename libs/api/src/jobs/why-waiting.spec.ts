@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
-import { QueueService, StorageAdapter, type ProcessStatus } from '@orchd/queue';
+import { HandlerRegistry, QueueService, StorageAdapter, type ProcessStatus } from '@orchd/queue';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import { NOTICE, SCHEDULE_PAUSED } from '../display/index.js';
 import type { JobDto, JobPageDto } from './job.dto.js';
@@ -98,4 +98,11 @@ it('does not read every queue and group of a page', async () => {
   const reads = [jest.spyOn(storage, 'isPaused'), jest.spyOn(storage, 'groups')];
   expect((await list()).filter(({ waiting }) => waiting!.blocked_by!.reason === 'queue_paused')).toMatchObject([{ id: 'job-29' }]);
   expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 5]);
+});
+
+it('searches for a missing worker once for each type of a page, because a suggestion compares all known names', async () => {
+  for (let i = 0; i < 30; i++) await add({ id: `job-${i}`, type: i % 2 ? 'ordr' : 'mail' });
+  const lookups = jest.spyOn(api.app.get(HandlerRegistry).remoteTypes, 'has');
+  expect((await list()).filter(({ waiting }) => waiting!.message.includes('did you mean order?'))).toHaveLength(15);
+  expect(lookups).toHaveBeenCalledTimes(2);
 });
