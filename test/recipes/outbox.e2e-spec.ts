@@ -22,7 +22,7 @@ interface Recipe {
   relay: (db: DataSource, queue: Target, signal: AbortSignal) => Promise<void>;
 }
 
-const guide = new Guide('recipes/outbox.md');
+const guide = new Guide('guides/outbox.md');
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 const ship = (payload: unknown) => ({ type: 'order.ship', payload });
 
