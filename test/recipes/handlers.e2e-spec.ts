@@ -41,14 +41,14 @@ describe('a handler that calls fetch', () => {
   }
 
   it.each([
-    ['guides/handlers.md', 'Handlers'],
+    ['guides/handlers.md', 'Handlers, and what happens to a failed job'],
     ['guides/groups.md', 'A 429 for one tenant'],
   ])('is retried after a 500 in %s', async (page, heading) => {
     expect(await runAfter500(section(page, heading))).toHaveLength(2);
   });
 
   it('keeps the plus sign of an address', async () => {
-    const [request] = await runAfter500(section('guides/handlers.md', 'Handlers'));
+    const [request] = await runAfter500(section('guides/handlers.md', 'Handlers, and what happens to a failed job'));
     expect(new URLSearchParams(await request!.text()).get('to')).toBe(to);
   });
 });
