@@ -71,6 +71,19 @@ describe('concurrent waits', () => {
     expect((await w.play([100, 400])).result).toBe('fast');
   });
 
+  it.each([1, 300])('let %i children beat a signal that arrives during a later backoff', async (count) => {
+    const requests = Array.from({ length: count }, () => ({ type: 'child', delayMs: 100 }));
+    const program: Program = (ctx) => Promise.race([signal(ctx, 'stop'), ctx.children('all', requests).then(() => 'all')]);
+    await w.start(program, { backoff: { delayMs: HOUR } });
+    await w.settled();
+    w.handler = () => Promise.reject(new Error('the database is down'));
+    await w.make(100);
+    await until(async () => (await w.f.record(w.id)).attempts === 1, 'the backoff');
+    w.handler = program;
+    await w.play([1, 'stop']);
+    expect((await w.finish()).result).toBe('all');
+  });
+
   it('poll for the children of one call ever more rarely, and also after another call has timed out', async () => {
     await w.start(async (ctx) => {
       await ctx.children('slow', [{ type: 'child', delayMs: 100 * HOUR }], { timeoutMs: 1 });
