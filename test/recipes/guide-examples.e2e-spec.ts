@@ -57,8 +57,8 @@ it('calls a handler with a mock context', async () => {
 
 it("gives a job its queue's defaults, and changes the queue's workers", async () => {
   const handlers = { 'mail.send': () => undefined };
-  const { queue } = await run<{ queue: testing.TestQueue }>('workers', 'Defaults and retention per queue', { handlers });
-  await run('workers', 'Changing workers at run time', { queue });
+  const { queue } = await run<{ queue: testing.TestQueue }>('workers', 'Defaults per queue', { handlers });
+  await new Guide('reference/handlers.md').section('Changing workers at run time').block(0, {}, { queue });
   const { id } = await queue.enqueue({ type: 'mail.send', queue: 'mail' });
   expect(await queue.get(id)).toMatchObject({ state: 'ready', maxAttempts: 3 });
   queue.setWorkers('mail', 1);
@@ -91,7 +91,7 @@ it('stops a long job in a shutdown, and the next process finishes it without usi
     closed ??= first.close();
     await Promise.resolve();
   }
-  const { handler } = await run<{ handler: never }>('workers', 'Graceful shutdown: letting running jobs finish', { importUnlessPresent });
+  const { handler } = await run<{ handler: never }>('workers', 'Stopping a long job early', { importUnlessPresent });
   const first = await orchd.createQueue({ dataDir, log, handlers: [handler] });
   const { id } = await first.enqueue({ type: 'rows.import', payload: ['a', 'b'] });
   await eventually('the shutdown to start', () => closed !== undefined);
@@ -121,7 +121,8 @@ it('fails only the job that made the call for its batch throw', async () => {
 });
 
 it('sends progress and a message to a watcher', async () => {
-  const queue = await open({ handlers: { report: (_job: orchd.Job, ctx: orchd.JobContext) => run('live-events', 'Sending', { ctx }) } });
+  const report = (_job: orchd.Job, ctx: orchd.JobContext) => run('live-events', 'Sending progress and messages', { ctx });
+  const queue = await open({ handlers: { report } });
   const { id } = await queue.enqueue({ type: 'report', delayMs: 1000 });
   const messages: unknown[] = [];
   await queue.watch({ id }, (event) => event.kind === 'message' && messages.push(event.message));
