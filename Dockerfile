@@ -1,5 +1,5 @@
 # Builds an image with the service and the load generator. It does not need BuildKit, and downloads only the base image and npm packages.
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 # Only the manifests are copied here, so the package layers stay cached until the lock file changes.
 FROM ${NODE_IMAGE} AS manifests

@@ -7,9 +7,7 @@ const readJson = (file) => JSON.parse(readFileSync(file, 'utf8'));
 
 function checkNodeVersion() {
   const { engines } = readJson(join(root, 'package.json'));
-  const [major, minor] = engines.node.match(/\d+/g).map(Number);
-  const [ownMajor, ownMinor] = process.versions.node.split('.').map(Number);
-  if (ownMajor > major || (ownMajor === major && ownMinor >= minor)) return;
+  if (parseInt(process.versions.node, 10) >= Number(/\d+/.exec(engines.node)[0])) return;
   console.error(`orchd requires Node ${engines.node}, but this is ${process.version}.`);
   process.exit(1);
 }

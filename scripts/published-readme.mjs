@@ -5,7 +5,7 @@ import { root } from './run.mjs';
 
 const UNPUBLISHED = /<!-- unpublished -->[^]*<!-- \/unpublished -->/;
 const STARTED_IN_A_CLONE = /^( {4}ORCHD_.* )npm start$/gm;
-const PUBLISHED = `It needs Node 20.19 or newer. In your project, run:
+const PUBLISHED = `It needs Node 26 or newer. In your project, run:
 
     npm install orchd   # Or: pnpm add orchd, yarn add orchd
 

@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: npm ci
       - run: node scripts/audit-bundle.mjs
 
@@ -29,21 +29,17 @@ jobs:
       - uses: actions/checkout@v6
         with: { persist-credentials: false }
       - uses: actions/setup-node@v6
-        with: { node-version: 20 } # The bundle must keep running on the oldest supported Node.
+        with: { node-version: 26 }
       - run: sudo apt-get update && sudo apt-get install -y redis-server postgresql
       - run: npm update --ignore-scripts
       - run: npm run build
       - run: npm test
 
   test:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24, 26]
     runs-on: ubuntu-latest
     # The tests install Debian packages, mount small disks and create namespaces, so they run as root in a privileged container.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --privileged --init --shm-size=2g
     permissions: { contents: read }
     steps:

@@ -11,7 +11,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: 20, cache: npm }
+        with: { node-version: 26, cache: npm }
       - run: npm ci
       - run: npm run check -- --static
 
@@ -20,13 +20,12 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        node: [20, 22, 24, 26]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: '${{ matrix.node }}', cache: npm }
+        with: { node-version: 26, cache: npm }
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y redis-server postgresql
       - run: npm install
@@ -61,7 +60,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git pgbouncer
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: 20 }
+        with: { node-version: 26 }
       - run: npm ci
       - run: npm run test:unit -- --testPathPatterns adapters/postgres
 
@@ -79,6 +78,6 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git openssl
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: npm ci
       - run: npm run test:unit -- --testPathPatterns adapters/redis

@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v6
         with: { persist-credentials: false }
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
 
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(node -p "require('./package.json').version")"
@@ -47,7 +47,7 @@ jobs:
       id-token: write # Proves to npm which workflow and commit the package comes from.
     steps:
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - uses: actions/download-artifact@v7
         with: { name: tarball, path: '${{ runner.temp }}/tarball' }
 

@@ -14,7 +14,7 @@ jobs:
       - uses: actions/checkout@v6
         with: { persist-credentials: false }
       - uses: actions/setup-node@v6
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - id: pages
         uses: actions/configure-pages@v6
 

@@ -142,7 +142,7 @@ async function transformed(text, keepNames) {
   const { code } = await transform(text, {
     format: 'cjs',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     keepNames,
     // Jest rejects `import()`, so it is kept only for users' handler modules, which threads load by URL outside Jest.
     supported: { 'dynamic-import': /\bimport\((?!['"])/.test(text) },

@@ -39,19 +39,6 @@ const notInstalled = {
 };
 
 /**
- * Nest's redaction of log output, which orchd does not use, reads `Headers` and `FormData` when it is imported. On Node 20 that instantiates
- * WebAssembly, which fails under `ulimit -v` and `--jitless`. A test checks the result, so the build does not depend on a match.
- */
-const withoutFetch = {
-  name: 'without fetch',
-  setup({ onLoad }) {
-    onLoad({ filter: /@nestjs.common.+redact\.util\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(/^ +(Headers|FormData),$/gm, ''),
-    }));
-  },
-};
-
-/**
  * Nest and error messages rely on the names of classes, which `keepNames` restores after esbuild has renamed them. Its helper also redefines
  * the name of every closure each time one is created, which costs a quarter of the rate of `POST /jobs`. This limits it to renamed functions.
  */
@@ -71,7 +58,7 @@ export async function bundleService() {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     // ES modules are preferred, because esbuild cannot see what a UMD build requires.
     mainFields: ['module', 'main'],
     keepNames: true,
@@ -79,7 +66,7 @@ export async function bundleService() {
     legalComments: 'none', // They are collected in licences.txt.
     external: ['fs-native-extensions'], // A native addon cannot be bundled.
     banner: { js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);" },
-    plugins: [notInstalled, withoutFetch],
+    plugins: [notInstalled],
     logLevel: 'warning',
   });
   nameOnlyRenamed(Object.keys(metafile.outputs).map((file) => join(root, file)));

@@ -100,7 +100,7 @@ describe('the package, installed from its tarball', () => {
         if (!needed.startsWith('@orchd/')) expect([name, needed, asked[needed]]).toEqual([name, needed, range]);
       }
     }
-    // This package has native code and its version 1.6.0 crashed Node 20, so a tested version is pinned.
+    // This package has native code, and an update of it has crashed Node before, so a tested version is pinned.
     expect(own.optionalDependencies['fs-native-extensions']).toMatch(/^\d/);
   });
 
@@ -288,8 +288,8 @@ describe('an installation that cannot work', () => {
   });
 
   it('reports the required version on an old Node', async () => {
-    const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.18.3'})`;
-    const sentence = 'orchd needs Node 20.19 or newer, and this is ';
+    const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'24.11.0'})`;
+    const sentence = 'orchd needs Node 26 or newer, and this is ';
     await expect(app.run([older, join(app.orchd, 'dist/service/main.js')])).rejects.toThrow(sentence);
     for (const name of ['queue', 'storage/wal'])
       await expect(app.run([older, '--eval', `require('orchd/${name}')`])).rejects.toThrow(sentence);

@@ -50,7 +50,7 @@ install_package() {
 case "${1-}" in
 linux)
   if [[ -n ${2-} ]] || command -v micromamba >/dev/null; then
-    install_node "nodejs=${2-24.11}"
+    install_node "nodejs=${2-26.1}"
     PATH="$temp/node/bin:$PATH"
   else
     echo "micromamba is not installed, so the package is tested on the current Node, $(node --version)."
@@ -61,7 +61,7 @@ linux)
   ;;
 windows)
   hash wine micromamba
-  install_node --platform win-64 "nodejs=${2-22}"
+  install_node --platform win-64 "nodejs=${2-26}"
   install_package
   export WINEPREFIX="$temp/wine" WINEDEBUG=-all WINEDLLOVERRIDES='mscoree=;mshtml='
   trap 'wineserver --kill || true; rm -rf "$temp"' EXIT
