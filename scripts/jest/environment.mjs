@@ -1,5 +1,4 @@
 // The environment of every test file.
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInContext } from 'node:vm';
 import Runtime from 'jest-runtime';
@@ -8,19 +7,6 @@ import LeakCheckEnvironment from './leak-check-environment.mjs';
 /** A test that replaces one of these on `globalThis` has no effect, so the list leaves out the clocks and timers. */
 const BUILT_INS =
   'Array, BigInt, Boolean, Buffer, Error, JSON, Map, Math, Number, Object, Promise, Reflect, Set, String, Symbol, Uint8Array';
-
-/**
- * The instances of AsyncLocalStorage that the current file has used. Jest and orchd create new ones for each file. Before Node 24, each one
- * slows down every later promise of the process until it is disabled.
- */
-const usedStorages = new Set();
-for (const name of ['run', 'enterWith']) {
-  const original = AsyncLocalStorage.prototype[name];
-  AsyncLocalStorage.prototype[name] = function (...args) {
-    usedStorages.add(this);
-    return original.apply(this, args);
-  };
-}
 
 // V8 stops optimizing regular expressions in a process that has compiled much code, and `x+` then overflows the stack on a match of four
 // million characters. Without the flag, a test would meet that state or not, depending on the files that its worker has run before.
@@ -34,11 +20,5 @@ export default class Environment extends LeakCheckEnvironment {
     super(...args);
     // In Jest's sandbox, every read of a global calls into C++. Constants of the same names shadow them, and V8 can optimize those.
     runInContext(`const { ${BUILT_INS} } = globalThis;`, this.context);
-  }
-
-  async teardown() {
-    for (const storage of usedStorages) storage.disable();
-    usedStorages.clear();
-    await super.teardown();
   }
 }

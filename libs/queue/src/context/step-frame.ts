@@ -32,7 +32,6 @@ export interface FrameTimeout {
 }
 
 const currentStep = new AsyncLocalStorage<StepFrame>();
-let runningInProcess = 0;
 
 /** Calls `work` in a new frame inside the running step, if there is one. */
 export function runInFrame<T>(port: ContextPort, work: () => Promise<T>): Promise<T> {
@@ -46,12 +45,9 @@ export function runInFrame<T>(port: ContextPort, work: () => Promise<T>): Promis
     timeout: outer?.port === port ? outer.timeout : undefined,
     beforeSave: [],
   };
-  runningInProcess++;
   const running = currentStep.run(step, work);
   const leave = (): void => {
     step.isRunning = false;
-    // Before Node 24, an enabled AsyncLocalStorage slows down every promise of the process.
-    if (--runningInProcess === 0) currentStep.disable();
   };
   running.then(leave, leave);
   return running;

@@ -58,11 +58,10 @@ export async function runAroundSandbox(
 
 /** Lets an enqueue recognize that it was called by the job that holds its unique key. */
 const holder = new AsyncLocalStorage<string>();
-let running = 0;
 
-/** Runs a job's handler. Only a job that holds a key while it runs is tracked, because before Node 24 that slows down every promise. */
+/** Runs a job's handler. Only a job that holds a key while it runs is tracked, so other jobs do not pay for a store. */
 function asKeyHolder(job: JobRecord, run: () => unknown): unknown {
-  return job.unique?.until === 'finished' ? track(job.id, run) : run();
+  return job.unique?.until === 'finished' ? holder.run(job.id, run) : run();
 }
 
 /**
@@ -80,13 +79,4 @@ export function mergeWarning(
   if (state !== 'active' || !(unique ? holder.getStore() === id : delayMs > 0 && isRunning(id))) return null;
   const remedy = unique ? "Use unique: { key, until: 'started' }" : 'Give each round its own id or dedupeKey';
   return `a request for the next '${type}' job was merged into the job that is running, so no job was created. ${remedy}`;
-}
-
-async function track(id: string, run: () => unknown): Promise<unknown> {
-  running++;
-  try {
-    return await holder.run(id, run);
-  } finally {
-    if (--running === 0) holder.disable();
-  }
 }
