@@ -4,7 +4,7 @@ import { accessProblem, errorAnswer, foreignProblem, HttpProblem, type StorageSt
 import { OrchdError } from '@orchd/storage';
 import { STREAM_PROTOCOL } from '@orchd/storage/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
-import { IncomingMessage, STATUS_CODES, type ServerResponse } from 'node:http';
+import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { maxConnections } from '../life-cycle/open-files.js';
 import type { ServicePhase } from '../life-cycle/service-phase.js';
@@ -58,7 +58,7 @@ export function createHttpAdapter(phase: ServicePhase, warn: (message: string) =
     keepAliveTimeout: keepAliveMs,
     // The first two timeouts disconnect a client that sends slowly, and the third one a client that does not read its response.
     requestTimeout: 30_000,
-    http: { headersTimeout: 10_000, connectionsCheckingInterval: 1000, requireHostHeader: false, IncomingMessage: ServiceRequest },
+    http: { headersTimeout: 10_000, connectionsCheckingInterval: 1000, requireHostHeader: false, shouldUpgradeCallback },
     connectionTimeout: 120_000,
     forceCloseConnections: 'idle',
     clientErrorHandler: answerBrokenRequest,
@@ -184,20 +184,9 @@ function rejectExpectation(_request: IncomingMessage, response: ServerResponse):
   response.end(JSON.stringify(body));
 }
 
-/**
- * Once a server listens for upgrades, Node passes it every request that has an Upgrade header. Some clients, such as Java's, offer `h2c` on
- * ordinary requests, and those must still reach the routes.
- */
-class ServiceRequest extends IncomingMessage {
-  declare private wantsUpgrade: boolean | null;
-
-  get upgrade(): boolean {
-    return this.wantsUpgrade === true && (this.method === 'CONNECT' || this.headers.upgrade === STREAM_PROTOCOL);
-  }
-
-  set upgrade(value: boolean | null) {
-    this.wantsUpgrade = value;
-  }
+/** Some clients, such as Java's, offer an upgrade to `h2c` on ordinary requests, and those must still reach the routes. */
+function shouldUpgradeCallback({ headers }: IncomingMessage): boolean {
+  return headers.upgrade === STREAM_PROTOCOL;
 }
 
 /**
