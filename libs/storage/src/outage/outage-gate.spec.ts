@@ -53,11 +53,6 @@ describe('OutageGate', () => {
     return state;
   }
 
-  function deferred(): { promise: Promise<void>; resolve: () => void } {
-    let resolve!: () => void;
-    return { promise: new Promise((done) => (resolve = done)), resolve };
-  }
-
   async function pass(ms: number): Promise<void> {
     await setImmediate();
     for (let passed = 0; passed < ms; passed += 250) {
@@ -226,7 +221,7 @@ describe('OutageGate', () => {
   });
 
   it('replays one batch at a time, with new calls last and lease holders first', async () => {
-    const [batch, slow] = [{}, deferred()];
+    const [batch, slow] = [{}, Promise.withResolvers<void>()];
     goDown();
     void gate.inOrder(write('first', slow.promise), batch);
     void gate.inOrder(write('same batch'), batch);
@@ -243,7 +238,7 @@ describe('OutageGate', () => {
   });
 
   it('keeps the place of a call that only fails after the server is back', async () => {
-    const connecting = deferred();
+    const connecting = Promise.withResolvers<void>();
     let tries = 0;
     void gate.inOrder(() => (tries++ === 0 ? connecting.promise.then(() => Promise.reject(REFUSED)) : write('older')()));
     goDown();
@@ -255,7 +250,7 @@ describe('OutageGate', () => {
   });
 
   it('finishes a replay although calls arrive faster than it sends them', async () => {
-    const [first, second] = [deferred(), deferred()];
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     goDown();
     void gate.inOrder(write('waited', first.promise));
     await recover();

@@ -24,21 +24,12 @@ export class NoticeRejected extends Error {
 export async function postNotice(url: URL, notice: unknown, signal: AbortSignal): Promise<{ status: number }> {
   if (!isNotice(notice)) throw new Error('the payload is not a notice, or this process lacks its encryption key');
   signal.throwIfAborted();
-  // Node 20 never frees a signal from `AbortSignal.any` that has a listener.
-  const stop = new AbortController();
-  const abort = (): void => stop.abort();
-  const timer = setTimeout(abort, TIMEOUT_MS);
-  signal.addEventListener('abort', abort);
+  const stop = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
   const request = { method: 'POST', url, headers: HEADERS, body: JSON.stringify({ text: noticeText(notice) }) };
-  const response = await sendRequest(request, [allowing(url)], stop.signal)
-    .catch(({ code }: NodeJS.ErrnoException) => {
-      const reason = stop.signal.aborted ? `no response within ${TIMEOUT_MS} ms` : code;
-      throw new Error(`the request to --notify-url failed: ${reason ?? 'it was redirected, blocked or not answered'}`);
-    })
-    .finally(() => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', abort);
-    });
+  const response = await sendRequest(request, [allowing(url)], stop).catch(({ code }: NodeJS.ErrnoException) => {
+    const reason = stop.aborted ? `no response within ${TIMEOUT_MS} ms` : code;
+    throw new Error(`the request to --notify-url failed: ${reason ?? 'it was redirected, blocked or not answered'}`);
+  });
   const { status } = response;
   if (status >= 200 && status < 300) return { status };
   throw new NoticeRejected(status, (BUSY.has(status) ? retryAfterMs(response) : null) ?? 0);
