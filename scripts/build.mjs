@@ -1,7 +1,7 @@
 // Compiles the workspace, copies the launcher into the service's output, and assembles the published package in dist/.
 // Installs and tests pass `--noCheck`, which skips the type checker, and keeps the previous build if nothing has changed.
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { digestOf, digestOfCompiledLibs, LIBS_STAMP } from './build-stamp.mjs';
 import { root } from './run.mjs';
@@ -51,6 +51,5 @@ writeFileSync(LIBS_STAMP, libs + digestOfCompiledLibs());
 
 // The examples import `orchd` by name, and npm does not link a package to itself.
 const self = join(root, 'node_modules/orchd');
-// In some versions of Node 24, `rmSync` rejects a link to a directory.
-if (lstatSync(self, { throwIfNoEntry: false })) unlinkSync(self);
+rmSync(self, { force: true });
 symlinkSync(root, self, 'junction');

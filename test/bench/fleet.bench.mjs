@@ -24,7 +24,7 @@ const REST_MS = 250;
 
 const work = workFolder();
 const report = new Report('fleet', 'Several worker processes', work);
-const { current, released } = await buildVersions(freshFolder(work).folder);
+const { current, released } = buildVersions(freshFolder(work).folder);
 
 /** Starts a fleet for each contender, and resolves with the results of their alternating turns by name. */
 async function takeTurns(part, server, size, contenders, turns) {

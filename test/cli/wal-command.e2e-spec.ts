@@ -12,17 +12,16 @@ const HIT = 1;
 const PAYLOAD = 'x'.repeat(20_000);
 const API = ['--role', 'api', '--wal-segment-bytes', '65536'];
 /** The service is a bundle. This makes the process exit if it loads the chunk that contains Nest. */
-const CHECK = `(module) => {
-  if (String(module.source).includes('NestFactoryStatic')) throw new Error('Nest was loaded');
-  return module;
-}`;
-const HOOK = `export const load = (url, context, next) => next(url, context).then(${CHECK});`;
-// Node 26 deprecates `register`, and Node 20 lacks `registerHooks`.
 const WITHOUT_FRAMEWORKS = [
   '--import',
-  dataUrl(`import hooks from 'node:module';
-    if (hooks.registerHooks) hooks.registerHooks({ load: (url, context, next) => (${CHECK})(next(url, context)) });
-    else hooks.register(${JSON.stringify(dataUrl(HOOK))});`),
+  dataUrl(`import { registerHooks } from 'node:module';
+    registerHooks({
+      load(url, context, next) {
+        const module = next(url, context);
+        if (String(module.source).includes('NestFactoryStatic')) throw new Error('Nest was loaded');
+        return module;
+      },
+    });`),
 ] as const;
 
 const original = new ServiceFixture('file');

@@ -173,8 +173,8 @@ describe('shutdown', () => {
   it('gives a connection that a proxy has opened in advance a second to send its request', async () => {
     const service = await orchd.start();
     const unused = await RawSocket.open(service.port);
-    // From version 26 on, Node itself closes a connection that has sent nothing.
-    if (parseInt(process.versions.node) >= 26) await unused.sent('G');
+    // Node itself closes a connection that has sent nothing.
+    await unused.sent('G');
     await service.call('GET', '/healthz');
     const signalledAt = performance.now();
     service.signal('SIGTERM');

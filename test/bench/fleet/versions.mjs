@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { buildSync, transformSync } from 'esbuild';
+import { buildSync } from 'esbuild';
+import { extractRelease, HISTORY, LAST_RELEASE, PATHS } from '../../harness/releases.ts';
 import { ROOT } from '../lib/checkouts.mjs';
 
 /**
- * Resolves with the contenders `current` and, if the clone has its commit, `released`. Both are bundled from their sources in the same way.
+ * Returns the contenders `current` and, if the clone has its commit, `released`. Both are bundled from their sources in the same way.
  * The bundles of the tests would be unfair to the release, because they set the name of each closure at run time.
  */
-export async function buildVersions(folder) {
-  const { extractRelease, HISTORY, LAST_RELEASE, PATHS } = await importReleases();
+export function buildVersions(folder) {
   if (!HISTORY.met) return { current: { name: 'orchd', library: 'orchd' } };
   extractRelease(folder, ['libs/storage/src', 'libs/queue/src']);
   const build = (name, root) => {
@@ -28,12 +28,4 @@ export async function buildVersions(folder) {
     return { name, library: 'orchd', options: { bundle: pathToFileURL(outfile).href } };
   };
   return { current: build('orchd', ROOT), released: build(`orchd ${LAST_RELEASE}`, folder) };
-}
-
-/** Node 20 cannot import TypeScript. */
-function importReleases() {
-  const harness = join(ROOT, 'test/harness');
-  const define = { 'import.meta.dirname': JSON.stringify(harness) };
-  const { code } = transformSync(readFileSync(join(harness, 'releases.ts'), 'utf8'), { loader: 'ts', define });
-  return import(`data:text/javascript,${encodeURIComponent(code)}`);
 }
