@@ -165,7 +165,7 @@ function endToEnd(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
   return Object.fromEntries(Object.entries(headers).filter(([name, value]) => value !== undefined && !HOP_BY_HOP.test(name)));
 }
 
-/** `Readable.toWeb` is not used, because in Node 20 it can throw an uncaught error if data arrives after the stream was cancelled. */
+/** `Readable.toWeb` is not used, because in Node 26.1 and Deno it can throw an uncaught error after the stream was cancelled. */
 function webStream(answer: IncomingMessage): ReadableStream<Uint8Array> {
   const chunks: AsyncIterator<Buffer, undefined> = answer[Symbol.asyncIterator]();
   return new ReadableStream({

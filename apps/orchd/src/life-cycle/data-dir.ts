@@ -25,7 +25,7 @@ export function prepareDataDir(dir: string): () => void {
   return () => removeDirectories(created);
 }
 
-/** Avoids mkdir's `recursive` option, which loops forever on Node 20 under a directory that accepts no entries, such as /proc. */
+/** Avoids mkdir's `recursive` option, which loops forever on Node 26.1 under a directory that accepts no entries, such as /proc. */
 function createDirectory(path: string, created: string[]): void {
   try {
     mkdirSync(path, { mode: 0o700 });

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
-/** How Node names the properties in which a resource keeps the `AsyncLocalStorage` stores that it has inherited, before and since Node 24. */
+/** The properties in which a resource keeps its inherited stores. Node 26.1 uses the first with `--no-async-context-frame`. */
 const STORE_PROPERTIES = ['kResourceStore', 'context_frame'];
 
 /** Jest's `--detectOpenHandles` assumes that a resource keeps the process alive, unless its `hasRef` returns false. */

@@ -179,7 +179,7 @@ class NodeFile implements OpenFile {
   }
 }
 
-/** Avoids the `recursive` option of mkdir, because Node 20 retries it forever under a directory such as /proc. */
+/** Avoids the `recursive` option of mkdir, because Node 26.1 retries it forever under a directory such as /proc. */
 export async function makeFolder(folder: string): Promise<void> {
   const parentPath = path.dirname(folder);
   // Windows reports EPERM instead of EEXIST for the root of a drive.
