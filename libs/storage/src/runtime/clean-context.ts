@@ -1,7 +1,7 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
-/** The properties in which a resource keeps its inherited stores. Node 26.1 uses the first with `--no-async-context-frame`. */
-const STORE_PROPERTIES = ['kResourceStore', 'context_frame'];
+/** The properties in which a resource keeps its inherited stores. The last two are used with `--no-async-context-frame`. */
+const STORE_PROPERTIES = ['context_frame', 'kAsyncLocalStorageContext', 'kResourceStore'];
 
 /** Jest's `--detectOpenHandles` assumes that a resource keeps the process alive, unless its `hasRef` returns false. */
 class Context extends AsyncResource {

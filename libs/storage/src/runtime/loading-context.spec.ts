@@ -13,7 +13,7 @@ describe('leaveLoadingContext', () => {
 });
 
 describe("a request's async context", () => {
-  it('is left even if orchd was first loaded during that request', () => {
+  it.each([[[]], [['--no-async-context-frame']]])('is left even if orchd was first loaded during that request, with flags %j', (flags) => {
     const source = readFileSync(new URL('./clean-context.ts', import.meta.url), 'utf8');
     const { code } = transformSync(source, { swcrc: false, jsc: { target: 'es2022', parser: { syntax: 'typescript' } } });
     const program = `const tenant = new (require('node:async_hooks').AsyncLocalStorage)();
@@ -21,7 +21,9 @@ describe("a request's async context", () => {
         const { inCleanContext } = await import(process.argv[1]);
         console.log(tenant.getStore(), await inCleanContext(() => new Promise((resolve) => setTimeout(() => resolve(tenant.getStore())))));
       });`;
-    const output = execFileSync(process.execPath, ['-e', program, `data:text/javascript,${encodeURIComponent(code)}`], { env: {} });
+    const output = execFileSync(process.execPath, [...flags, '-e', program, `data:text/javascript,${encodeURIComponent(code)}`], {
+      env: {},
+    });
     expect(String(output)).toBe('north undefined\n');
   });
 });
