@@ -129,6 +129,22 @@ describe('concurrent waits', () => {
     expect(saved.mock.calls.filter(([, { of }]) => of === 'open').length).toBeLessThanOrEqual(2 * names.length);
   });
 
+  it('read the signals of a wide join once in a delivery', async () => {
+    const names = Array.from({ length: 40 }, (_, i) => `part-${i}`);
+    const order: string[] = [];
+    await w.start((ctx) => Promise.all(names.map(async (name) => order.push(await signal(ctx, name)))));
+    await w.settled();
+    await w.f.queue.pause('default');
+    const sent = names.slice(0, 30).reverse();
+    for (const name of sent) await w.make(name);
+    const signals = jest.spyOn(w.f.storage, 'signals');
+    await w.f.queue.resume('default');
+    await w.settled();
+    expect(order).toEqual(sent);
+    // The second read precedes the release.
+    expect(signals.mock.calls.filter(([, query]) => query?.seq === undefined)).toHaveLength(2);
+  });
+
   it('give joined waits for one signal its values in the order of the calls', async () => {
     await w.start((ctx) => Promise.all([0, 1].map(async (i) => (await ctx.waitForSignal(`vote-${i}`, { signal: 'vote' })).value)));
     const { result } = await w.play([
