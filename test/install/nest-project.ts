@@ -212,7 +212,7 @@ const COMPILER_OPTIONS = {
   strictPropertyInitialization: false,
 };
 
-const COMMON = { '@types/express': '^5.0.0', 'reflect-metadata': '^0.2.2', rxjs: '^7.8.1', '@types/node': '^24.0.0' };
+const COMMON = { '@types/express': '^5.0.0', 'reflect-metadata': '^0.2.2', rxjs: '^7.8.1', '@types/node': '^26.0.0' };
 
 const JEST = {
   moduleFileExtensions: ['js', 'json', 'ts'],
@@ -259,7 +259,8 @@ const TEMPLATES = {
         'ts-loader': '^9.5.2',
         '@types/jest': '^30.0.0',
       },
-      jest: JEST,
+      // Nest's Fastify adapter loads version 9 of this package, which is an ES module. Jest cannot require one without a flag.
+      jest: { ...JEST, moduleNameMapper: { '^path-to-regexp$': '<rootDir>/../node_modules/path-to-regexp' } },
     },
     compilerOptions: {},
     types: ['jest', 'node'],
