@@ -20,7 +20,7 @@ Other settings may improve the results of the other libraries, and were not meas
 - **pg-boss 12.40** lets a job stay active for 15 minutes (\`expireInSeconds\`), and uses no job heartbeats unless \`heartbeatSeconds\` is set.
   A shorter outage does not affect a job that is still running afterwards. If a result cannot be stored after two quick retries, or the
   worker is killed, the job stays active until it expires. It is then retried, which is later than this benchmark waits.
-- **graphile-worker 0.17** releases a job's lock after 4 hours, so a shorter outage does not affect a job that outlasts it. If the
+- **graphile-worker 0.18** releases a job's lock after 4 hours, so a shorter outage does not affect a job that outlasts it. If the
   server refuses the connection when a job finishes, an unhandled rejection terminates the process. The unfinished jobs are those whose
   handlers had not yet returned at that moment, so their number depends on timing. All jobs of that process stay locked, like those of a
   killed worker.`;
