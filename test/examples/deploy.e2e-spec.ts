@@ -1,7 +1,6 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../libs/storage/src/settings/storage.settings.js';
@@ -23,7 +22,7 @@ interface Manifest {
 type Models = Record<string, new (data: Manifest) => { validate(): void }>;
 
 const INSTALLER = join(ROOT, 'scripts/kubernetes/install.mjs');
-const requireModels = createRequire(INSTALLER);
+const MODELS = join(ROOT, 'scripts/kubernetes/node_modules/kubernetes-models');
 
 beforeAll(() => {
   execFileSync(process.execPath, [INSTALLER]);
@@ -34,11 +33,11 @@ const manifests = parseAllDocuments(text).map((document) => document.toJS() as M
 
 /** Returns the path of the module that exports the compiled schema and the type of a resource. */
 function moduleOf({ apiVersion, kind }: Manifest): string {
-  return requireModels.resolve(`kubernetes-models/${apiVersion}/${kind}`);
+  return join(MODELS, apiVersion, `${kind}.js`);
 }
 
-function validate(manifest: Manifest): void {
-  const model = (requireModels(moduleOf(manifest)) as Models)[manifest.kind]!;
+async function validate(manifest: Manifest): Promise<void> {
+  const model = ((await import(moduleOf(manifest))) as Models)[manifest.kind]!;
   new model(manifest).validate();
 }
 
@@ -94,17 +93,17 @@ const workloads = [workload('Deployment'), workload('StatefulSet')];
 describe('deploy/orchd.yaml', () => {
   it.each(manifests.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest] as const))(
     '%s is valid according to the Kubernetes schema',
-    (_, manifest) => expect(() => validate(manifest)).not.toThrow(),
+    (_, manifest) => expect(validate(manifest)).resolves.toBeUndefined(),
   );
 
   it('has no field that Kubernetes does not know', () => {
     expect(unknownFields(manifests)).toEqual([]);
   });
 
-  it('would fail these checks with a value of the wrong type or a misspelled field', () => {
+  it('would fail these checks with a value of the wrong type or a misspelled field', async () => {
     const [deployment] = workloads as [Workload];
     const wrong = { ...deployment, spec: { ...deployment.spec, replicas: 'two' } } as unknown as Manifest;
-    expect(() => validate(wrong)).toThrow('replicas must be integer');
+    await expect(validate(wrong)).rejects.toThrow('replicas must be integer');
     const misspelt = { ...deployment, spec: { ...deployment.spec, replica: 2 } } as Manifest;
     expect(unknownFields([misspelt])).toEqual([expect.stringMatching(/"replica".* does not exist/)]);
   });
