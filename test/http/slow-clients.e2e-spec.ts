@@ -1,6 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { eventually, JobClient, Ledger, LedgerClient, listAll, RawSocket, SeenJobs, ServiceFixture, statsOf } from '../harness/index.js';
 import { Probe } from '../harness/probe.js';
 
@@ -20,6 +21,8 @@ async function upload(port: number, path: string): Promise<{ received: string; s
   let sentMib = 0;
   for (; sentMib < UPLOAD_MIB && received === '' && !socket.destroyed; sentMib += 1 / 4) {
     if (!socket.write(chunk)) await Promise.race([once(socket, 'drain'), closed]);
+    // While writes complete at once, the socket would otherwise never read the response.
+    await setImmediate();
   }
   if (received === '') await Promise.race([once(socket, 'data'), closed]);
   socket.destroy();
