@@ -247,9 +247,14 @@ describe('A stored schedule', () => {
   it.each<Partial<ScheduleRequest>>([{ maxRuns: 1 }, { overlap: 'skip' }])('with %j counts a run whose process crashed', async (option) => {
     await storage.pause('default');
     await (await start()).put('a', { ...HOURLY, ...option });
-    jest.spyOn(storage, 'changeSchedule').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'away'));
+    const change = storage.changeSchedule.bind(storage);
+    const failing = jest.spyOn(storage, 'changeSchedule').mockImplementation(async (request) => {
+      if ((await jobs()).length > 0) throw new OrchdError('storage_unavailable', 'away');
+      return change(request);
+    });
     await pass(HOUR);
     await stopAll();
+    failing.mockRestore();
     await pass(HOUR);
     expect(await (await start()).get('a')).toMatchObject({ lastAt: at(1) });
     expect(await hours()).toEqual([1]);

@@ -177,3 +177,95 @@ describe('Stored schedules that are due one after another', () => {
     expect(Object.keys(await runs())).toHaveLength(ids.length);
   });
 });
+
+describe('A stored schedule with maxRuns', () => {
+  const EVERY_SECOND = { type: 'digest', everyMs: 1000, maxRuns: 1 };
+  const ids = async () => (await storage.list()).jobs.map(({ id }) => id);
+  const idAt = (ms: number) => jobIdAt('trial', START + ms);
+  let stall: PromiseWithResolvers<void>;
+
+  beforeEach(() => {
+    stall = Promise.withResolvers();
+  });
+  afterEach(() => stall.resolve());
+
+  /** Starts a process whose requests reach the storage only after `endStall`. */
+  async function startStalling(): Promise<void> {
+    const requested = start(FORWARD, (job, options) => stall.promise.then(() => queue.enqueue(job, options)));
+    await until(() => requested.length > 0, 'the request');
+  }
+
+  async function endStall(): Promise<void> {
+    stall.resolve();
+    await turns();
+  }
+
+  async function pass(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) {
+      clock.advance(1000);
+      await turns();
+    }
+  }
+
+  it.each([
+    [1000, {}],
+    [1000, { overlap: 'skip' }],
+    [1000, { missed: 'none' }],
+    [3_600_000, {}],
+  ] as const)('gets one job if a process stalls after %i ms until the next run is due (%j)', async (ms, options) => {
+    await schedules.put('trial', { ...EVERY_SECOND, ...options });
+    clock.advance(ms);
+    await startStalling();
+    clock.advance(1000);
+    start();
+    await until(async () => (await ids()).length > 0, 'the job');
+    await endStall();
+    await pass(2);
+    expect(await ids()).toEqual([idAt(ms)]);
+    expect(await schedules.get('trial')).toMatchObject({ nextAt: null, lastAt: START + ms, runCount: 1 });
+  });
+
+  it('counts the run of a stalled process before the later runs', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, maxRuns: 3 });
+    clock.advance(1000);
+    await startStalling();
+    clock.advance(1000);
+    start();
+    await turns();
+    await pass(5);
+    await endStall();
+    expect(await ids()).toEqual([1000, 2000, 3000].map(idAt));
+  });
+
+  it('counts a run that was being enqueued when the schedule was paused', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, maxRuns: 2 });
+    clock.advance(1000);
+    await startStalling();
+    await schedules.pause('trial');
+    await endStall();
+    await pass(2);
+    await schedules.resume('trial');
+    await pass(5);
+    expect(await ids()).toEqual([1000, 4000].map(idAt));
+  });
+
+  it('does not count a run that was being enqueued when its count was restarted', async () => {
+    await schedules.put('trial', EVERY_SECOND);
+    clock.advance(1000);
+    await startStalling();
+    await schedules.put('trial', { ...EVERY_SECOND, everyMs: 2000 });
+    await endStall();
+    await pass(5);
+    expect(await ids()).toEqual([1000, 2000].map(idAt));
+  });
+
+  it('does not count a missed run whose job could not be enqueued', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, everyMs: 120_000, missed: 'none' });
+    let isFull = true;
+    start(FORWARD, (job, options) => (isFull ? Promise.reject(new OrchdError('storage_full', 'full')) : queue.enqueue(job, options)));
+    await pass(200);
+    isFull = false;
+    await pass(40);
+    expect(await ids()).toEqual([idAt(240_000)]);
+  });
+});

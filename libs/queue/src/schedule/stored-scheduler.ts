@@ -1,28 +1,11 @@
-import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage/core';
+import type { ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
 import { isEncrypted, keyIdOf, undecryptable } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
-import type { HandlerOptions } from '../handler/handler.js';
-import { asScheduleRun } from '../job/schedule-run.js';
 import { nextTurn } from '../real-timers.js';
-import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
-import type { ScheduledQueue } from './declared-scheduler.js';
+import { runSchedule, type SchedulerHost } from './run-schedule.js';
 import { SkipLog } from './skip-log.js';
-import {
-  decodeSchedule,
-  dueRuns,
-  jobIdAt,
-  jobOf,
-  lastSkippedRun,
-  nextRunAt,
-  ON_TIME_MS,
-  runsLeft,
-  SCHEDULE_CHANNEL,
-  schedulePages,
-  storeSchedule,
-  withRuns,
-} from './stored-schedule.js';
-import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
+import { decodeSchedule, ON_TIME_MS, SCHEDULE_CHANNEL, schedulePages, type ScheduleRequest } from './stored-schedule.js';
 
 /** How far a tick looks ahead while schedules are coming due, after a failure, and while broadcasts do not arrive. */
 const BUSY_POLL_MS = 1000;
@@ -163,71 +146,4 @@ export class StoredScheduler extends NotifiedService {
   #wakeAt(at: number | null): void {
     this.#nextAt = Math.min(this.#nextAt, at ?? Infinity);
   }
-}
-
-/** What running stored schedules needs from its process. */
-interface SchedulerHost {
-  readonly storage: StorageAdapter;
-  readonly queue: Pick<ScheduledQueue, 'enqueue'>;
-  /** Returns the options of the type's handler for a job in that queue, if this process has the handler. */
-  readonly handlerOf: (type: string, queue?: string) => HandlerOptions | undefined;
-  readonly skips: SkipLog;
-}
-
-/**
- * Enqueues the due jobs of a schedule and then advances it. A crash between the two steps repeats the requests, whose IDs contain the time
- * of the run, so no run is lost or doubled. Resolves with the time of the next run, which is in the past if the record has to be read again.
- */
-async function runSchedule(
-  host: SchedulerHost & { isOutdated(): boolean },
-  record: ScheduleRecord,
-  now: number,
-  watchedSince: number,
-): Promise<number | null> {
-  const { name, text } = record;
-  const stored = decodeSchedule(record);
-  const { request } = stored;
-  let schedule = stored;
-  let runs = dueRuns(stored, now, watchedSince);
-  let isBlocked = false;
-  if (request.overlap === 'skip') runs = runs.slice(-1);
-  if (request.overlap === 'skip' || request.maxRuns !== undefined) {
-    schedule = withRuns(stored, await unrecordedRuns(host.storage, name, stored, runs));
-    isBlocked = request.overlap === 'skip' && (await isPreviousUnfinished(host.storage, name, schedule));
-    runs = runs.slice(0, isBlocked ? 0 : runsLeft(schedule));
-  }
-  for (const at of runs) {
-    if (host.isOutdated()) return record.dueAt;
-    const run = asScheduleRun(jobOf(request), name, request.overlap === 'skip');
-    const job = withRunId(run, jobIdAt(name, at), host.handlerOf(request.type, request.queue));
-    await host.queue.enqueue(job, { validate: false }).catch((error: unknown) => {
-      // A conflict means that this run already got a job from the previous version of the schedule.
-      if (!hasCode(error, 'conflict')) throw error;
-    });
-  }
-  schedule = withRuns(schedule, runs);
-  const nextAt = runsLeft(schedule) > 0 ? nextRunAt(request, now) : null;
-  const skipped = lastSkippedRun(stored, runs, now);
-  const skippedAt = skipped === undefined || skipped === schedule.lastAt ? stored.skippedAt : skipped;
-  // This has no effect if another process was faster or the schedule was edited. The next tick then reads it again.
-  const isStored = await storeSchedule(host.storage, name, text, { ...schedule, nextAt, skippedAt });
-  if (isStored && skippedAt != null && skippedAt !== stored.skippedAt) host.skips.report(name, skippedAt, isBlocked);
-  return nextAt;
-}
-
-/**
- * Finds runs that have a job although the schedule does not say so. A process may have crashed before it advanced the schedule, or it may
- * have enqueued a run that another process recorded as skipped.
- */
-async function unrecordedRuns(storage: StorageAdapter, name: string, schedule: StoredSchedule, runs: readonly number[]): Promise<number[]> {
-  const found: number[] = [];
-  for (const at of [schedule.skippedAt, schedule.nextAt]) {
-    if (at != null && at > (schedule.lastAt ?? -Infinity) && !runs.includes(at) && (await storage.get(jobIdAt(name, at)))) found.push(at);
-  }
-  return found;
-}
-
-async function isPreviousUnfinished(storage: StorageAdapter, name: string, { lastAt }: StoredSchedule): Promise<boolean> {
-  if (lastAt !== null && isUnfinished(await storage.get(jobIdAt(name, lastAt)))) return true;
-  return (await unfinishedManualRun((query) => storage.list(query), jobIdAt(name, 0))) !== null;
 }
