@@ -1,4 +1,5 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
+import { STREAM_PROTOCOL } from '@orchd/storage/internal';
 import { RawSocket, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
 const orchd = new ServiceFixture('file');
@@ -49,6 +50,20 @@ describe('a request that violates HTTP', () => {
     const answer = await said(bytes);
     expect(answer).toMatch(new RegExp(`^HTTP/1\\.1 ${status} `));
     expect(answer).toContain(`"statusCode":${status},"code":"${code}"`);
+  });
+});
+
+describe('an upgrade to the storage stream', () => {
+  it.each([
+    ['Content-Length: 2', '{}'],
+    ['Transfer-Encoding: chunked', '0\r\n\r\n'],
+  ])('is an ordinary request if its body is still to come (%s)', async (header, body) => {
+    const socket = await RawSocket.open(service.port);
+    socket.send(`GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: ${STREAM_PROTOCOL}\r\n${header}\r\n\r\n`);
+    expect(await socket.responses(1)).toMatch(/^HTTP\/1\.1 200 /);
+    socket.finish(body);
+    await socket.closed;
+    expect(await said('GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')).toMatch(/^HTTP\/1\.1 200 /);
   });
 });
 

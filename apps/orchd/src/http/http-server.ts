@@ -184,9 +184,12 @@ function rejectExpectation(_request: IncomingMessage, response: ServerResponse):
   response.end(JSON.stringify(body));
 }
 
-/** Some clients, such as Java's, offer an upgrade to `h2c` on ordinary requests, and those must still reach the routes. */
+/**
+ * Some clients, such as Java's, offer an upgrade to `h2c` on ordinary requests, and those must still reach the routes. A request with a body
+ * is not upgraded either, because Node would pass the listener a plain stream instead of the socket.
+ */
 function shouldUpgradeCallback({ headers }: IncomingMessage): boolean {
-  return headers.upgrade === STREAM_PROTOCOL;
+  return headers.upgrade === STREAM_PROTOCOL && headers['transfer-encoding'] === undefined && !Number(headers['content-length']);
 }
 
 /**
