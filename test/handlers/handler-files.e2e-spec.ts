@@ -79,4 +79,19 @@ describe('a handler in a file without runIn', () => {
     };
     expect(await outputOf(files, 'app.mjs')).toMatch(/^storage: .*Use a shared storage/);
   });
+
+  it('can enqueue through its copy of a remote storage, although the service keeps its jobs in memory', async () => {
+    const { url } = await orchd.start({ flags: ['--storage', 'memory', '--role', 'api', '--remote-types', 'job,other'] });
+    const files = {
+      'queue.mjs': `import { createQueue } from '${ORCHD}';
+        const handlers = { job: new URL('job.mjs', import.meta.url), other: () => 'ran' };
+        export const queue = await createQueue({ storage: 'remote', remoteUrl: '${url}', handlers });`,
+      'job.mjs': `import { queue } from './queue.mjs';
+        export const handle = () => queue.enqueueAndWait({ type: 'other' }).catch((error) => error.message);`,
+      'app.mjs': `import { queue } from './queue.mjs';
+        console.log(await queue.enqueueAndWait({ type: 'job' }));
+        await queue.close();`,
+    };
+    expect(await outputOf(files, 'app.mjs')).toBe('ran');
+  });
 });

@@ -135,12 +135,13 @@ export class QueueParts {
 
   /** Throws if a job that is added now could be lost. */
   assertAccepting(): void {
-    if (this.isCopy && !this.storage.capabilities.persistent) throw new InvalidArgumentError('storage', LOST_IN_COPY);
+    const { persistent, shared } = this.storage.capabilities;
+    if (this.isCopy && !persistent && !shared) throw new InvalidArgumentError('storage', LOST_IN_COPY);
     // Running handlers may still enqueue. Otherwise they would fail, and all their work would be repeated after the restart.
     if (!this.isDraining || this.pool?.isBusy) return;
     // A job that the storage keeps is run by the next process.
     const { state } = this.storage.health();
-    if (this.storage.capabilities.persistent && (state === 'open' || state === 'full')) return;
+    if (persistent && (state === 'open' || state === 'full')) return;
     throw new OrchdError('draining', 'this process is shutting down and accepts no jobs');
   }
 

@@ -38,7 +38,7 @@ describe('a Nest application', () => {
   it.concurrent.each([
     ['thread', true],
     ['process', false],
-  ] as const)("claims no jobs in its handler's %s (autoStart: %s)", async (runIn, autoStart) => {
+  ] as const)("claims no jobs in its handler's %s, and rejects those that it would lose (autoStart: %s)", async (runIn, autoStart) => {
     const fixture = await SandboxFixture.create({}, runIn);
     fixture.handler(
       'copy',
@@ -47,7 +47,8 @@ describe('a Nest application', () => {
       const { JobHandler, HandlerRegistry, QueueModule, QueueService, WorkerPool, WorkerPoolModule } = require('orchd/queue');
       class Copy {}
       JobHandler('copy', { module: new URL(import.meta.url) })(Copy);
-      const storage = require('orchd/storage').StorageModule.forRoot({ storage: 'memory' });
+      const { StorageAdapter, StorageModule } = require('orchd/storage');
+      const storage = StorageModule.forRoot({ storage: 'memory' });
       const imports = [storage, QueueModule.forRoot(), WorkerPoolModule.forRoot({ autoStart: ${autoStart} })];
       const root = { module: class Root {}, imports, providers: [Copy] };
       const app = await require('@nestjs/core').NestFactory.createApplicationContext(root, { logger: false });
@@ -55,11 +56,12 @@ describe('a Nest application', () => {
       if (!${autoStart}) app.get(WorkerPool).start();
       export async function handle() {
         const queue = app.get(QueueService);
-        const { id } = await queue.enqueue({ type: 'inline' });
-        return require('rxjs').of((await queue.waitFor(id, { timeoutMs: 300 })).state);
+        const { field } = await queue.enqueue({ type: 'inline' }).catch((error) => error);
+        const [{ id }] = await app.get(StorageAdapter).enqueue([{ queue: 'default', type: 'inline', payload: 'null' }]);
+        return require('rxjs').of([field, (await queue.waitFor(id, { timeoutMs: 300 })).state]);
       }`,
     );
     const job = await fixture.done(await fixture.enqueue('copy')).finally(() => fixture.close());
-    expect(job.result).toBe('"ready"');
+    expect(job.result).toBe('["storage","ready"]');
   });
 });
