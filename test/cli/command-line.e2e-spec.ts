@@ -142,6 +142,7 @@ it.each([
   [['jobs', 'cancel', 'some-id', '--queue', 'mail'], 78, /--queue requires --all/],
   [['schedules', 'remove', 'nightly'], 78, /unknown command; expected one of list, set/],
   [['postgres', 'migrate', '--grant', 'a', '--grant', 'b'], 78, /--grant can be given only once/],
+  [['completion', 'redis://u:hunter2@host'], 78, /^(?!.*hunter2).*shell.*bash, zsh/s],
   [['wal'], 78, /Usage: orchd wal/],
   [['queues', '--url', 'http://127.0.0.1:9'], 69, /no response from http:\/\/127\.0\.0\.1:9/],
 ])('rejects %j with a reason', async (flags, code, reason) => {

@@ -70,6 +70,7 @@ export class CliCommand extends Command {
         .replace(/^error: /, '')
         .replace(/^(unknown option '[^=]*)=.*'/s, "$1'")
         .replace(/^(unknown \w+) '.*:.*@.*'/s, '$1')
+        .replace(/^command-argument value '.*' is invalid for (argument)/s, 'invalid $1')
         .replace(/^(too many arguments.*? but got \d+):.*/s, '$1')
         .replace(/\n\(Did you mean (.*)\?\)$/, '; did you mean $1?')
         .replace(/\.$/, ''),
