@@ -65,7 +65,7 @@ describe('a project without Nest, pg and ioredis', () => {
 
   beforeAll(async () => {
     cwd = install.emptyFolder('plain');
-    await run(cwd, 'npm', 'install', ...QUIET, release.tarball, 'typescript@5', '@types/node@20', 'vitest@4', ...NEXT_PACKAGES);
+    await run(cwd, 'npm', 'install', ...QUIET, release.tarball, 'typescript@5', '@types/node@26', 'vitest@4', ...NEXT_PACKAGES);
     for (const name of ['@nestjs', 'pg', 'ioredis']) expect(existsSync(join(cwd, 'node_modules', name))).toBe(false);
   });
 

@@ -7,7 +7,7 @@ export const PRISMA_PACKAGES = [
   '@prisma/adapter-pg@7',
   'pg',
   'typescript@5',
-  '@types/node@20',
+  '@types/node@26',
   '@nestjs/common',
   '@nestjs/core',
 ];
