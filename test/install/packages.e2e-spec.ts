@@ -293,6 +293,7 @@ describe('an installation that cannot work', () => {
     await expect(app.run([older, join(app.orchd, 'dist/service/main.js')])).rejects.toThrow(sentence);
     for (const name of ['queue', 'storage/wal'])
       await expect(app.run([older, '--eval', `require('orchd/${name}')`])).rejects.toThrow(sentence);
+    await expect(app.run([`${older};process.versions.bun='1.3.14'`, '--eval', "require('orchd')"])).rejects.toThrow('Bun 1.5');
   });
 });
 

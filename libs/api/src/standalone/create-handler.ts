@@ -12,7 +12,7 @@ const IS_BUNDLED =
   'orchd/http loads files from the installed package, so exclude orchd from the bundle and deploy it in node_modules ' +
   "(esbuild: --external:orchd; Next.js: serverExternalPackages: ['orchd'])";
 const IGNORES_CREATE_CONNECTION =
-  'orchd/http cannot run in this runtime, because its http.request ignores the option createConnection. Use Node.js, or Bun 1.4 or newer';
+  'orchd/http cannot run in this runtime, because its http.request ignores the option createConnection. Use Node.js';
 
 /** `OrchdApiModule` checks the values that this table lets through. */
 const OPTIONS: OptionChecks<CreateHandlerOptions<object>> = {
@@ -31,7 +31,7 @@ const OPTIONS: OptionChecks<CreateHandlerOptions<object>> = {
  * Serves the HTTP API, the dashboard and the metrics of a queue inside your own server, without Nest.
  *
  * Rejects with `invalid_argument` if an option is invalid or unknown, or if none of `identify`, `token` and `tokens` controls access. It
- * also rejects if a bundler has included orchd in the application's bundle, and on Bun 1.3 or older.
+ * also rejects if a bundler has included orchd in the application's bundle.
  *
  * @param queue a queue from `createQueue`
  */
