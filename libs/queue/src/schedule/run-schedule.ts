@@ -5,7 +5,7 @@ import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-
 import type { ScheduledQueue } from './declared-scheduler.js';
 import type { SkipLog } from './skip-log.js';
 import { decodeSchedule, dueRuns, encodeSchedule, jobIdAt, jobOf, lastSkippedRun, nextRunAt } from './stored-schedule.js';
-import { ON_TIME_MS, runsLeft, storeSchedule, withRuns, type StoredSchedule } from './stored-schedule.js';
+import { ON_TIME_MS, runsLeft, storeSchedule, withRuns, type ScheduleRequest, type StoredSchedule } from './stored-schedule.js';
 
 /** What running stored schedules needs from its process. */
 export interface SchedulerHost {
@@ -44,22 +44,26 @@ export async function runSchedule(
   const { schedule, runs, plannedAt, isBlocked } = reserved ?? (await plan(storage, name, stored, now, watchedSince));
   let { text } = record;
   // A process that looks a moment later may choose a later run. Both runs would get a job, but only one would count toward `maxRuns`.
-  if (request.maxRuns !== undefined && runs.length > 0 && !reserved) {
+  const reserves = request.maxRuns !== undefined && runs.length > 0 && !reserved;
+  if (reserves) {
     const reserving = { ...schedule, reserved: { runs, at: now } };
     if (!(await storeSchedule(storage, name, text, reserving))) return record.dueAt;
     text = encodeSchedule(reserving);
   }
-  for (const at of runs) {
-    if (host.isOutdated()) return record.dueAt;
-    const run = asScheduleRun(jobOf(request), name, request.overlap === 'skip');
-    const job = withRunId(run, jobIdAt(name, at), host.handlerOf(request.type, request.queue));
-    await host.queue.enqueue(job, { validate: false }).catch((error: unknown) => {
-      // A conflict means that this run already got a job from the previous version of the schedule.
-      if (!hasCode(error, 'conflict')) throw error;
-    });
+  const earlierJobs: number[] = [];
+  try {
+    for (const at of runs) {
+      if (host.isOutdated()) return record.dueAt;
+      if (!(await enqueueRun(host, name, request, at))) earlierJobs.push(at);
+    }
+  } catch (error) {
+    // The next attempt must choose again, so that `missed` applies.
+    if (reserves) await storeSchedule(storage, name, text, stored).catch(() => undefined);
+    throw error;
   }
-  const advanced = withRuns(schedule, runs);
-  const nextAt = runsLeft(advanced) > 0 ? nextRunAt(request, plannedAt) : null;
+  const advanced = withRuns(schedule, runs, earlierJobs);
+  // A pause may have moved the next run since the reservation.
+  const nextAt = runsLeft(advanced) > 0 ? nextRunAt(request, Math.max(plannedAt, (stored.nextAt ?? 0) - 1)) : null;
   const skipped = lastSkippedRun(stored, runs, plannedAt);
   const skippedAt = skipped === undefined || skipped === advanced.lastAt ? stored.skippedAt : skipped;
   // This has no effect if another process was faster or the schedule was edited. The next tick then reads it again.
@@ -68,10 +72,22 @@ export async function runSchedule(
   return nextAt;
 }
 
-/** A reservation expires, so that `missed` also applies to runs whose jobs could not be enqueued. It is void once the schedule has moved on. */
+/** Resolves with false if the run already got a job from a previous version of the schedule. */
+async function enqueueRun(host: SchedulerHost, name: string, request: ScheduleRequest, at: number): Promise<boolean> {
+  const run = asScheduleRun(jobOf(request), name, request.overlap === 'skip');
+  try {
+    await host.queue.enqueue(withRunId(run, jobIdAt(name, at), host.handlerOf(request.type, request.queue)), { validate: false });
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'conflict')) return false;
+    throw error;
+  }
+}
+
+/** A reservation expires, so that `missed` also applies to the runs of a process that has died. Version 2.0.0 keeps it after its runs. */
 function reservedPlan(schedule: StoredSchedule, now: number): Plan | undefined {
-  const { reserved, nextAt } = schedule;
-  if (reserved === undefined || now - reserved.at > ON_TIME_MS || reserved.runs[0]! < (nextAt ?? Infinity)) return undefined;
+  const { reserved, lastAt } = schedule;
+  if (reserved === undefined || now - reserved.at > ON_TIME_MS || reserved.runs[0]! <= (lastAt ?? -Infinity)) return undefined;
   return { schedule, runs: reserved.runs, plannedAt: reserved.at, isBlocked: false };
 }
 
@@ -79,7 +95,8 @@ async function plan(storage: StorageAdapter, name: string, stored: StoredSchedul
   const skipsOverlap = stored.request.overlap === 'skip';
   const due = dueRuns(stored, now, watchedSince).slice(skipsOverlap ? -1 : 0);
   if (!skipsOverlap && stored.request.maxRuns === undefined) return { schedule: stored, runs: due, plannedAt: now, isBlocked: false };
-  const schedule = withRuns(stored, await unrecordedRuns(storage, name, stored, due));
+  const found = await unrecordedRuns(storage, name, stored, due);
+  const schedule = withRuns(stored, found, found);
   const isBlocked = skipsOverlap && (await isPreviousUnfinished(storage, name, schedule));
   return { schedule, runs: due.slice(0, isBlocked ? 0 : runsLeft(schedule)), plannedAt: now, isBlocked };
 }

@@ -150,10 +150,11 @@ export class Schedules {
       if (options.strict !== false && !keepsTiming) assertUnambiguous(schedule);
       rejectMistakes(changedOptions(own, old?.request));
       const keepsCount = keepsTiming && request.maxRuns !== undefined && isSameWork(old.request, request);
-      const { runs, reserved } = keepsCount ? old : {};
+      const restartedAt = old !== null && request.maxRuns !== undefined ? now : undefined;
+      const count = keepsCount ? {} : { runs: undefined, reserved: undefined, restartedAt };
       // Only a new schedule runs at once, because an application may repeat `startAt: new Date()` whenever it starts.
       const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
-      return replanned({ paused: false, lastAt: null, ...old, request, runs, reserved, nextAt, version: nextVersion(old, now) }, now);
+      return replanned({ paused: false, lastAt: null, ...old, request, ...count, nextAt, version: nextVersion(old, now) }, now);
     });
     const burst = burstWarning(wanted.type, wanted.cron);
     if (burst) this.#warnings.warn(burst, `burst of ${wanted.type}`);

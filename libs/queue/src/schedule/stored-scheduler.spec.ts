@@ -259,6 +259,55 @@ describe('A stored schedule with maxRuns', () => {
     expect(await ids()).toEqual([1000, 2000].map(idAt));
   });
 
+  it('counts a run whose process is still stalled after a pause', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, maxRuns: 2 });
+    clock.advance(1000);
+    await startStalling();
+    await schedules.pause('trial');
+    clock.advance(2000);
+    await schedules.resume('trial');
+    start();
+    await turns();
+    await pass(5);
+    await endStall();
+    expect(await ids()).toEqual([1000, 4000].map(idAt));
+  });
+
+  it.each([
+    [{ payload: 'next' }, [1000, 2000]],
+    [{ priority: 9 }, [1000]],
+  ])('applies its limit to the right jobs if %j is set between an enqueue and its record', async (change, times) => {
+    await schedules.put('trial', EVERY_SECOND);
+    clock.advance(1000);
+    start(FORWARD, (job, options) => queue.enqueue(job, options).finally(() => stall.promise));
+    await until(async () => (await ids()).length > 0, 'the job');
+    await schedules.put('trial', { ...EVERY_SECOND, ...change });
+    await endStall();
+    await pass(5);
+    expect(await ids()).toEqual(times.map(idAt));
+    expect(await schedules.get('trial')).toMatchObject({ nextAt: null, runCount: 1 });
+  });
+
+  it('enqueues only the last missed run after enqueues have failed for a few periods', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, everyMs: 6000, maxRuns: 2 });
+    let isFull = true;
+    start(FORWARD, (job, options) => (isFull ? Promise.reject(new OrchdError('storage_full', 'full')) : queue.enqueue(job, options)));
+    await pass(14);
+    isFull = false;
+    await pass(12);
+    expect(await ids()).toEqual([12_000, 18_000].map(idAt));
+  });
+
+  it('does not make up for a reserved run that was missed because its process has died', async () => {
+    await schedules.put('trial', { ...EVERY_SECOND, everyMs: 120_000, missed: 'none' });
+    clock.advance(120_000);
+    await startStalling();
+    clock.advance(80_000);
+    start();
+    await pass(45);
+    expect(await ids()).toEqual([idAt(240_000)]);
+  });
+
   it('does not count a missed run whose job could not be enqueued', async () => {
     await schedules.put('trial', { ...EVERY_SECOND, everyMs: 120_000, missed: 'none' });
     let isFull = true;
