@@ -196,6 +196,7 @@ describeWith([CHROMIUM], 'a job with concurrent waits', () => {
   it('shows a final failure once, with its remedy and a repair that runs the step again', async () => {
     const id = await jobs.accepted({ type: 'flow', payload: 'order' });
     const { epoch } = await jobs.reached(id, 'dead');
+    expect((await orchd.command(service, 'errors')).stdout).toMatch(/step 'ship' failed .* 503 from the carrier/);
     const { page } = await panel(id);
     await page.locator('article >> text=A retry from "ship"').waitFor();
     expect(await page.innerText('#timeline')).toContain('Give the handler the option steps: {} or the step maxAttempts');
