@@ -59,6 +59,13 @@ describe('a failure that the handler has acted on', () => {
     expect((await (await w.start(order(respond))).finish()).result).toBe('ship');
   });
 
+  it('emits no `stepFailed`, which is only for steps with attempts', async () => {
+    const events: unknown[] = [];
+    w.f.registry.events.on('stepFailed', (_job, _error, step) => events.push(step));
+    const { state } = await (await w.start(order((ctx, error) => refund(ctx).then(raise(error))))).finish();
+    expect([state, events]).toEqual(['dead', []]);
+  });
+
   it('stays final for a retry if the handler has thrown DiscardJob', async () => {
     await (await w.start(order((ctx) => refund(ctx).then(raise(new DiscardJob('refunded')))))).finish();
     await w.f.queue.retry(w.id);
