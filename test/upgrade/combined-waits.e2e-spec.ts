@@ -1,9 +1,9 @@
-// A handler that joins waits uses no new feature, so the last release must be able to continue a job that has a combined wait.
+// The last release must be able to continue a job that has a combined wait.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import * as current from 'orchd/storage';
 import type { JobRecord, ReleaseOptions, StorageAdapter, StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
@@ -38,8 +38,8 @@ async function suspend(storage: StorageAdapter, id: string, options: ReleaseOpti
   await storage.release(lease!, options);
 }
 
-function itRollsBack(newPlace: () => StorageSettings): void {
-  it('wakes it with its first signal or its children after a rollback', async () => {
+function itContinuesWaits(newPlace: () => StorageSettings): void {
+  it('wakes it with any of its signals or its children after a rollback', async () => {
     const place = newPlace();
     const upgraded = await open('new', place);
     for (const id of ['race', 'race-copy']) await suspend(upgraded, id, { forSignal: EITHER });
@@ -50,7 +50,8 @@ function itRollsBack(newPlace: () => StorageSettings): void {
 
     const old = await open('old', place);
     expect(await claimIds(old)).toEqual([]);
-    for (const id of ['race', 'race-copy']) await old.signal(id, 'yes', '');
+    await old.signal('race', 'yes', '');
+    await old.signal('race-copy', 'no', '');
     expect(await claimIds(old)).toEqual(['race', 'race-copy']);
     for (const child of await claim(old, 'children')) await old.ack(child);
     expect(await claimIds(old)).toEqual(['join', 'join-copy']);
@@ -74,69 +75,38 @@ function itRollsBack(newPlace: () => StorageSettings): void {
     expect(await claimIds(second)).toEqual([]);
     expect([(await second.get('children'))!.awaitedSignal, (await second.get('signal'))!.awaitedSignal]).toEqual([undefined, 'yes']);
   });
-}
 
-/** Lets the last release send the second signal of two combined waits, and returns the storage of this version. */
-async function afterOldSender(place: StorageSettings): Promise<StorageAdapter> {
-  const [upgraded, old] = [await open('new', place), await open('old', place)];
-  await suspend(upgraded, 'join', { forSignal: EITHER, forChildren: true });
-  for (const id of ['race', 'waiting']) await suspend(upgraded, id, { forSignal: EITHER });
-  for (const id of ['join', 'race']) await old.signal(id, 'no', '');
-  await old.signal('waiting', 'other', '');
-  return upgraded;
+  it.each([
+    ['old', 'new'],
+    ['new', 'old'],
+  ] as const)('wakes it with any of its signals during a deploy, if the %s version has opened the storage first', async (first, second) => {
+    const place = newPlace();
+    const versions = { [first]: await open(first, place), [second]: await open(second, place) };
+    const [upgraded, old] = [versions.new!, versions.old!];
+    await suspend(upgraded, 'join', { forSignal: EITHER, forChildren: true });
+    for (const id of ['race', 'waiting']) await suspend(upgraded, id, { forSignal: EITHER });
+    for (const id of ['join', 'race']) await old.signal(id, 'no', '');
+    await old.signal('waiting', 'other', '');
+    expect(await claimIds(upgraded)).toEqual(['join', 'race']);
+  });
 }
 
 describeWith([HISTORY], `version ${LAST_RELEASE} and a combined wait`, () => {
-  describe('in a write-ahead log', () => {
-    itRollsBack(() => ({ storage: 'wal', dataDir: orchd.folder() }));
+  let places = 0;
 
-    it('wakes it with any signal if this version owns the directory', async () => {
-      expect(await claimIds(await afterOldSender({ storage: 'wal', dataDir: orchd.folder(), shareDataDir: true }))).toEqual([
-        'join',
-        'race',
-      ]);
-    });
-
-    it('is not asked for one if it owns the directory, because it would ignore the other signals', async () => {
-      const place: StorageSettings = { storage: 'wal', dataDir: orchd.folder(), shareDataDir: true };
-      await open('old', place);
-      const client = await open('new', place);
-      expect(client.capabilities.combinedWaits).toBeUndefined();
-      await expect(suspend(client, 'race', { forSignal: EITHER })).rejects.toMatchObject({ code: 'invalid_argument', field: 'forSignal' });
-    });
-  });
+  describe('in a write-ahead log', () => itContinuesWaits(() => ({ storage: 'wal', dataDir: orchd.folder(), shareDataDir: true })));
 
   describeWith([REDIS], 'on Redis', () => {
     const redis = new RedisFixture();
-    let places = 0;
-    const newPlace = (): StorageSettings => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `combined-${++places}` });
-    itRollsBack(newPlace);
-
-    it('leaves it to the index repair to wake it for another signal', async () => {
-      const place = newPlace();
-      await afterOldSender(place);
-      await closeAll();
-      await redis.server.do('hdel', `{${place.redisPrefix}}:fmt`, 'audited');
-      const upgraded = await open('new', place);
-      await eventually('the repair has woken the jobs', async () => (await upgraded.counts()).delayed === 1);
-      expect(await claimIds(upgraded)).toEqual(['join', 'race']);
-    });
+    itContinuesWaits(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `combined-${++places}` }));
   });
 
   describePostgres('on PostgreSQL', () => {
     let server: PostgresServer;
-    let places = 0;
     beforeAll(async () => {
       server = await PostgresServer.start('fsync=off');
     });
     afterAll(() => server.stop());
-    const newPlace = (): StorageSettings => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `combined_${++places}` });
-    itRollsBack(newPlace);
-
-    it('wakes it with any signal, in a schema that it has created', async () => {
-      const place = newPlace();
-      await open('old', place);
-      expect(await claimIds(await afterOldSender(place))).toEqual(['join', 'race']);
-    });
+    itContinuesWaits(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `combined_${++places}` }));
   });
 });

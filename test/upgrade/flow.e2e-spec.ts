@@ -1,4 +1,4 @@
-// Ranks need no option, so they must not prevent a rollback. The last release would ignore `keepSlot` and overrides, so it must reject them.
+// The last release must keep the ranks, kept slots and overrides that this version has written to a data directory.
 import { afterEach, expect, it } from '@jest/globals';
 import * as current from 'orchd/storage';
 import type { StorageAdapter } from 'orchd/storage';
@@ -9,11 +9,6 @@ const JOB = { queue: 'default', type: 'noop', payload: '{}' };
 const CLAIM = { queue: 'default', limit: 10, owner: 'test', leaseMs: 600_000 };
 const GROUP = { key: 'acme', limit: 2 };
 
-const FEATURES: Readonly<Record<string, (storage: StorageAdapter) => Promise<unknown>>> = {
-  keepSlot: (storage) => storage.enqueue([{ ...JOB, group: { ...GROUP, keepSlot: true } }]),
-  'an override': (storage) => storage.overrideGroup('default', 'acme', { limit: 1 }),
-};
-
 describeWith([HISTORY], `a data directory and ${LAST_RELEASE}`, () => {
   const storages: StorageAdapter[] = [];
   // Hooks run in the order of their definition, and the storages must close before the fixture deletes their directory.
@@ -22,17 +17,16 @@ describeWith([HISTORY], `a data directory and ${LAST_RELEASE}`, () => {
   });
   const orchd = new ServiceFixture();
 
-  async function open(version: 'old' | 'new', dataDir: string, shareDataDir = false): Promise<StorageAdapter> {
-    const storage = await (version === 'old' ? await importRelease() : current).createStorage({ storage: 'wal', dataDir, shareDataDir });
+  async function open(version: 'old' | 'new', dataDir: string): Promise<StorageAdapter> {
+    const storage = await (version === 'old' ? await importRelease() : current).createStorage({ storage: 'wal', dataDir });
     storages.push(storage);
     await storage.open();
     return storage;
   }
 
-  it('delivers the jobs that have a rank in their order of arrival after a rollback', async () => {
+  it('delivers the jobs that have a rank first after a rollback', async () => {
     const dataDir = orchd.folder();
     const upgraded = await open('new', dataDir);
-    await upgraded.overrideGroup('default', 'acme', null);
     const group = { ...GROUP, keepSlot: false };
     await upgraded.enqueue([{ ...JOB, id: 'signalled' }, ...['parent', 'other', 'parked'].map((id) => ({ ...JOB, id, group }))]);
     const [signalled, lease, other] = await upgraded.claim(CLAIM);
@@ -52,21 +46,15 @@ describeWith([HISTORY], `a data directory and ${LAST_RELEASE}`, () => {
 
     const old = await open('old', dataDir);
     await old.resumeGroup('default', 'acme');
-    expect((await old.claim(CLAIM)).map(({ id }) => id)).toEqual(['new', 'plain', 'signalled', 'parked', 'grouped']);
+    expect((await old.claim(CLAIM)).map(({ id }) => id)).toEqual(['signalled', 'plain', 'new', 'grouped', 'parked']);
   });
 
-  it.each(Object.entries(FEATURES))('fails to open after %s has been used', async (_, use) => {
+  it('applies keepSlot and an override after a rollback', async () => {
     const dataDir = orchd.folder();
     const upgraded = await open('new', dataDir);
-    await use(upgraded);
+    await upgraded.overrideGroup('default', 'acme', { limit: 1 });
+    await upgraded.enqueue(['kept', 'next'].map((id) => ({ ...JOB, id, group: { key: 'acme', limit: 2, keepSlot: true } })));
     await upgraded.close();
-    await expect(open('old', dataDir)).rejects.toThrow('a newer orchd may have written it');
-  });
-
-  it.each(Object.entries(FEATURES))('rejects %s while it owns a shared directory', async (_, use) => {
-    const dataDir = orchd.folder();
-    const owner = await open('old', dataDir, true);
-    await expect(use(await open('new', dataDir, true))).rejects.toThrow('the storage wal cannot');
-    expect((await owner.list()).jobs).toEqual([]);
+    expect(await (await open('old', dataDir)).claim(CLAIM)).toMatchObject([{ id: 'kept', group: { keepSlot: true } }]);
   });
 });

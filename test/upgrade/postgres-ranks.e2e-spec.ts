@@ -1,11 +1,11 @@
-// Ranks need no option, so the last release must keep working on the schema that has them.
+// The last release must keep working with the ranks, kept slots and overrides that this version stores.
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from '@jest/globals';
 import * as current from 'orchd';
 import type { Job, WorkflowContext } from 'orchd';
 import { createStorage, type StorageAdapter, type StorageSettings } from 'orchd/storage';
 import pg from 'pg';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually } from '../harness/index.js';
+import { describeWith } from '../harness/index.js';
 import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
@@ -49,13 +49,6 @@ describeWith([HISTORY], `version ${LAST_RELEASE} and ranks`, () => {
       return client;
     }
 
-    /** Resolves when the storage has noticed the snapshot. */
-    async function holdSnapshot(storage: StorageAdapter): Promise<pg.Client> {
-      const dump = await begin();
-      await eventually('the snapshot is old', async () => (await storage.checkHealth()).figures.oldestSnapshotAgeMs! >= 1000);
-      return dump;
-    }
-
     const claimIds = async (storage: StorageAdapter): Promise<string[]> => (await storage.claim(CLAIM)).map(({ id }) => id);
 
     /** Makes an ordinary job, two children and a signalled job ready, in this order. */
@@ -89,30 +82,11 @@ describeWith([HISTORY], `version ${LAST_RELEASE} and ranks`, () => {
       expect(await claimIds(old)).toEqual(['signalled', 'child', 'committed', 'ordinary']);
     });
 
-    it('delivers every ranked job at the latest when an old snapshot is released', async () => {
-      const old = await open('old');
-      await addWorkflows(await open('new'));
-      const dump = await holdSnapshot(old);
-      const ids = await claimIds(old);
-      await dump.query('COMMIT');
-      await eventually('all jobs are delivered', async () => ids.push(...(await claimIds(old))) === 4);
-      expect(ids.sort()).toEqual(['child', 'committed', 'ordinary', 'signalled']);
-    });
-
-    it('ranks no ready job after a rollback, so an old snapshot hides none', async () => {
-      await (await open('new')).close();
-      const old = await open('old');
-      await holdSnapshot(old);
-      await addWorkflows(old);
-      expect(await claimIds(old)).toEqual(['ordinary', 'child', 'committed', 'signalled']);
-    });
-
-    it.each<[string, (storage: StorageAdapter) => Promise<unknown>]>([
-      ['keepSlot', (storage) => storage.enqueue([{ ...JOB, group: { key: 'acme', limit: 1, keepSlot: true } }])],
-      ['an override', (storage) => storage.overrideGroup('default', 'acme', { limit: 2 })],
-    ])('fails to start after the first use of %s', async (_, use) => {
-      await use(await open('new'));
-      await expect(open('old')).rejects.toThrow('written by a newer orchd');
+    it('applies keepSlot and an override after a rollback', async () => {
+      const upgraded = await open('new');
+      await upgraded.overrideGroup('default', 'acme', { limit: 1 });
+      await upgraded.enqueue(['kept', 'next'].map((id) => ({ ...JOB, id, group: { key: 'acme', limit: 2, keepSlot: true } })));
+      expect(await (await open('old')).claim(CLAIM)).toMatchObject([{ id: 'kept', group: { keepSlot: true } }]);
     });
 
     it('runs each part of a workflow once during a rolling deploy and a rollback', async () => {

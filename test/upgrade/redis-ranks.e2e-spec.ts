@@ -1,5 +1,5 @@
-// Ranks need no option, so the last release must work next to them. It must stop at the format of kept slots and overrides.
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+// The last release must keep working with the ranks, kept slots and overrides that this version stores.
+import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import * as current from 'orchd';
 import type { CreateQueueOptions, Queue } from 'orchd';
 import { createStorage } from 'orchd/storage';
@@ -32,7 +32,7 @@ describeWith([HISTORY, REDIS], `version ${LAST_RELEASE} on Redis`, () => {
 
   beforeEach(async () => {
     place = { storage: 'redis', redisUrl: redis.server.url, redisPrefix: `ranks-${++places}` };
-    // The tests decide which version runs an index repair.
+    // An index repair at the start could hide a fault.
     await redis.server.do('hset', key('fmt'), 'audited', String(Date.now()));
   });
 
@@ -43,117 +43,68 @@ describeWith([HISTORY, REDIS], `version ${LAST_RELEASE} on Redis`, () => {
     return storage;
   }
 
-  async function openWithRepair(version: Version): Promise<StorageAdapter> {
-    await redis.server.do('hdel', key('fmt'), 'audited');
-    return open(version);
-  }
+  it('finishes every workflow once in a mixed fleet, and after a rollback', async () => {
+    const runs: { name: string; version: Version }[] = [];
+    async function start(version: Version): Promise<Queue> {
+      const handlers: CreateQueueOptions['handlers'] = {
+        line: ({ id }) => runs.push({ name: id, version }),
+        page: ({ group }, ctx) => ctx.children('lines', [{ type: 'line', group }, { type: 'line' }]).results(),
+        async document({ id, group }, ctx) {
+          await ctx.children('pages', [{ type: 'page', group }, { type: 'page' }]);
+          await ctx.waitForSignal('approval');
+          await ctx.step('publish', () => runs.push({ name: id, version }));
+        },
+      };
+      const queue = await (version === 'old' ? await importRelease() : current).createQueue({ ...place, log, workers: 2, handlers });
+      opened.push(queue);
+      return queue;
+    }
+    const [old, upgraded] = [await start('old'), await start('new')];
+    const requests = Array.from({ length: 60 }, (_, i) => ({ type: 'document', ...(i % 2 && { group: { key: 'acme', limit: 3 } }) }));
+    const ids = (await upgraded.enqueueMany(requests)).map(({ id }) => id);
+    await Promise.all(
+      ids.slice(0, 30).map((id, i) => (i % 3 ? upgraded : old).signal(id, 'approval').then(() => old.result(id, PATIENCE_MS))),
+    );
+    await eventually('the waits', async () => (await old.list({ state: 'delayed' })).jobs.filter((job) => job.awaitedSignal).length === 30);
+    expect(new Set(runs.map(({ version }) => version))).toEqual(new Set(['old', 'new']));
 
-  describe('with ranks', () => {
-    it('finishes every workflow once in a mixed fleet, and after a rollback', async () => {
-      const runs: { name: string; version: Version }[] = [];
-      async function start(version: Version): Promise<Queue> {
-        const handlers: CreateQueueOptions['handlers'] = {
-          line: ({ id }) => runs.push({ name: id, version }),
-          page: ({ group }, ctx) => ctx.children('lines', [{ type: 'line', group }, { type: 'line' }]).results(),
-          async document({ id, group }, ctx) {
-            await ctx.children('pages', [{ type: 'page', group }, { type: 'page' }]);
-            await ctx.waitForSignal('approval');
-            await ctx.step('publish', () => runs.push({ name: id, version }));
-          },
-        };
-        const queue = await (version === 'old' ? await importRelease() : current).createQueue({ ...place, log, workers: 2, handlers });
-        opened.push(queue);
-        return queue;
-      }
-      const [old, upgraded] = [await start('old'), await start('new')];
-      const requests = Array.from({ length: 60 }, (_, i) => ({ type: 'document', ...(i % 2 && { group: { key: 'acme', limit: 3 } }) }));
-      const ids = (await upgraded.enqueueMany(requests)).map(({ id }) => id);
-      await Promise.all(
-        ids.slice(0, 30).map((id, i) => (i % 3 ? upgraded : old).signal(id, 'approval').then(() => old.result(id, PATIENCE_MS))),
-      );
-      await eventually(
-        'the waits',
-        async () => (await old.list({ state: 'delayed' })).jobs.filter((job) => job.awaitedSignal).length === 30,
-      );
-      expect(new Set(runs.map(({ version }) => version))).toEqual(new Set(['old', 'new']));
+    await upgraded.pause('default');
+    for (const id of ids.slice(30)) await upgraded.signal(id, 'approval');
+    expect(await hintKeys()).not.toEqual([]);
+    await Promise.all([upgraded.close(), old.close()]);
+    const rolledBack = await start('old');
+    await rolledBack.resume('default');
+    await Promise.all(ids.map((id) => rolledBack.result(id, PATIENCE_MS)));
 
-      await upgraded.pause('default');
-      for (const id of ids.slice(30)) await upgraded.signal(id, 'approval');
-      expect(await hintKeys()).not.toEqual([]);
-      await Promise.all([upgraded.close(), old.close()]);
-      const rolledBack = await start('old');
-      await rolledBack.resume('default');
-      await Promise.all(ids.map((id) => rolledBack.result(id, PATIENCE_MS)));
-
-      expect([runs.length, new Set(runs.map(({ name }) => name)).size]).toEqual([5 * 60, 5 * 60]);
-      expect(await rolledBack.counts('default')).toMatchObject({ done: 7 * 60, ready: 0, delayed: 0, active: 0, dead: 0 });
-      expect(await redis.server.do('hget', key('fmt'), 'version')).toBe('6');
-      await openWithRepair('new');
-      await eventually('the repair has deleted the hints', async () => ((await hintKeys()) as string[]).length === 0);
-    });
-
-    it('delivers in the order of arrival, and leaves hints that deliver no job twice', async () => {
-      const [old, upgraded] = [await open('old'), await open('new')];
-      await upgraded.enqueue(['parent', 'ordinary'].map((id) => ({ ...JOB, id })));
-      const [lease] = await claim(upgraded, 1);
-      const children = ['taken-early', 'done', 'active', 'cancelled', 'raised', 'left'].map((id) => ({ ...JOB, id, parent: 'parent' }));
-      await upgraded.enqueue(children, { lease });
-      expect(idsOf(await claim(upgraded, 1))).toEqual(['taken-early']);
-
-      const taken = await claim(old, 3);
-      expect(idsOf(taken)).toEqual(['ordinary', 'done', 'active']);
-      await old.ack(taken[1]!);
-      await old.cancel('cancelled');
-      await old.updateJob('raised', { priority: 9 });
-      expect(idsOf(await claim(upgraded))).toEqual(['raised', 'left']);
-      expect(await claim(old)).toEqual([]);
-      expect(await old.counts()).toMatchObject({ ready: 0, active: 6, done: 1, cancelled: 1 });
-      expect(await hintKeys()).toEqual([]);
-    });
-
-    it('keeps a parked job in its index repair, and the next repair of this version restores the rank', async () => {
-      const upgraded = await open('new');
-      const job = { ...JOB, group: { key: 'acme', limit: 2 } };
-      await upgraded.enqueue(['parent', 'holder', 'ordinary'].map((id) => ({ ...job, id })));
-      await upgraded.enqueue([{ ...job, id: 'child', parent: 'parent' }], { lease: (await claim(upgraded))[0] });
-      await upgraded.close();
-      const parked = async (): Promise<string> => String(await redis.server.do('zrange', key('c:wait:default acme'), '0', '-1'));
-
-      const old = await openWithRepair('old');
-      await eventually('the old repair', async () => (await parked()) === '2 ordinary,2 child');
-      await old.close();
-      await openWithRepair('new');
-      await eventually('the new repair', async () => (await parked()) === '2 child,2 ordinary');
-    });
+    expect([runs.length, new Set(runs.map(({ name }) => name)).size]).toEqual([5 * 60, 5 * 60]);
+    expect(await rolledBack.counts('default')).toMatchObject({ done: 7 * 60, ready: 0, delayed: 0, active: 0, dead: 0 });
+    expect(await redis.server.do('hget', key('fmt'), 'version')).toBe('6');
+    expect(await hintKeys()).toEqual([]);
   });
 
-  describe('in format 8', () => {
-    const REJECTION = 'Redis holds jobs in format 8, but this version of orchd reads formats 4 to 7';
-    const keepSlot = (storage: StorageAdapter) =>
-      storage.enqueue([{ ...JOB, id: 'kept', group: { key: 'acme', limit: 2, keepSlot: true } }]);
+  it('delivers the ranked jobs first, and no job twice', async () => {
+    const [old, upgraded] = [await open('old'), await open('new')];
+    await upgraded.enqueue(['parent', 'ordinary'].map((id) => ({ ...JOB, id })));
+    const [lease] = await claim(upgraded, 1);
+    const children = ['taken-early', 'done', 'active', 'cancelled', 'raised', 'left'].map((id) => ({ ...JOB, id, parent: 'parent' }));
+    await upgraded.enqueue(children, { lease });
+    expect(idsOf(await claim(upgraded, 1))).toEqual(['taken-early']);
 
-    it.each<[string, (storage: StorageAdapter) => Promise<unknown>]>([
-      ['keepSlot', keepSlot],
-      ['an override', (storage) => storage.overrideGroup('default', 'acme', { limit: 2 })],
-    ])('disconnects after the first use of %s, and fails to start', async (_, use) => {
-      const old = await open('old');
-      await use(await open('new'));
-      await eventually('the next probe', async () => (await old.checkHealth()).reason?.includes(REJECTION));
-      await expect(old.enqueue([JOB])).rejects.toThrow(REJECTION);
-      await expect(open('old')).rejects.toMatchObject({ code: 'storage_damaged', message: REJECTION });
-    });
+    const taken = await claim(old, 2);
+    expect(idsOf(taken)).toEqual(['done', 'active']);
+    await old.ack(taken[0]!);
+    await old.cancel('cancelled');
+    await old.updateJob('raised', { priority: 9 });
+    expect(idsOf(await claim(upgraded))).toEqual(['raised', 'left', 'ordinary']);
+    expect(await claim(old)).toEqual([]);
+    expect(await old.counts()).toMatchObject({ ready: 0, active: 6, done: 1, cancelled: 1 });
+    expect(await hintKeys()).toEqual([]);
+  });
 
-    it('skips a job with keepSlot until it notices the format, and leaves the job to this version', async () => {
-      const upgraded = await open('new');
-      await keepSlot(upgraded);
-      await upgraded.enqueue([{ ...JOB, id: 'plain' }]);
-      // This prolongs the time before the old process notices the format.
-      await redis.server.do('hset', key('fmt'), 'version', '7');
-      const old = await open('old');
-      expect(idsOf(await claim(old))).toEqual(['plain']);
-      await old.signal('kept', 'approval', '');
-      expect(await claim(old)).toEqual([]);
-      expect(await claim(upgraded)).toMatchObject([{ id: 'kept', type: 'noop', group: { keepSlot: true } }]);
-    });
+  it('applies keepSlot and an override after a rollback', async () => {
+    const upgraded = await open('new');
+    await upgraded.overrideGroup('default', 'acme', { limit: 1 });
+    await upgraded.enqueue(['kept', 'next'].map((id) => ({ ...JOB, id, group: { key: 'acme', limit: 2, keepSlot: true } })));
+    expect(await claim(await open('old'))).toMatchObject([{ id: 'kept', group: { keepSlot: true } }]);
   });
 });

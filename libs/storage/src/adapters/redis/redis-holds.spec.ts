@@ -113,4 +113,29 @@ describeRedis('group holds and signals on Redis', () => {
     expect(await redis.space.formatVersion()).toBe('6');
     expect(await drain(adapter)).toEqual([]);
   });
+
+  it('wakes a combined wait in the index repair if version 2.0.0 has stored its second signal without waking it', async () => {
+    // A repair at the start could wake the jobs before the test has looked at them.
+    await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
+    const { adapter } = await redis.space.opened();
+    const forSignal = { name: 'yes', seen: 0, others: [{ name: 'no', seen: 0 }] };
+    const parent = await takeNew(adapter, { id: 'join' });
+    await adapter.enqueue([newJob({ queue: 'children', parent: 'join' })], { lease: parent });
+    await adapter.release(parent, { forSignal, forChildren: true });
+    for (const id of ['race', 'waiting']) await adapter.release(await takeNew(adapter, { id }), { forSignal });
+
+    for (const [id, name] of Object.entries({ join: 'no', race: 'no', waiting: 'other' })) {
+      // Version 2.0.0 does not read this field.
+      const key = redis.space.key(`j:${id}`);
+      const any = (await redis.server.do('hget', key, 'any')) as string;
+      await redis.server.do('hdel', key, 'any');
+      await adapter.signal(id, name, '');
+      await redis.server.do('hset', key, 'any', any);
+    }
+    expect(await adapter.counts()).toMatchObject({ delayed: 3 });
+
+    await redis.space.requestRepair();
+    await eventually(async () => expect(await adapter.counts()).toMatchObject({ delayed: 1 }));
+    expect((await drain(adapter)).sort()).toEqual(['join', 'race']);
+  });
 });

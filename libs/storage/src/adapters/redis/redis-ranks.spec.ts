@@ -76,13 +76,22 @@ describeRedis('ranks in Redis', () => {
     expect(await drain(adapter)).toEqual(['child', 'ordinary']);
   });
 
-  it('are restored in a wait queue that was deleted', async () => {
+  it.each<[string, (key: string) => Promise<unknown>]>([
+    ['was deleted', (key) => redis.server.do('del', key)],
+    [
+      'version 2.0.0 has rebuilt without them',
+      async (key) => {
+        const score = Number(await redis.server.do('zscore', key, '2 new'));
+        await redis.server.do('zadd', key, 'XX', score + 1, '2 child');
+      },
+    ],
+  ])('are restored in a wait queue that %s', async (_, damage) => {
     const group = { key: 'acme', limit: 2 };
     await adapter.enqueue(['holder', 'waiter', 'new'].map((id) => newJob({ id, group, queue: 'other' })));
     const [, waiter] = await adapter.claim({ queue: 'other', limit: 2, owner: 'test', leaseMs: LEASE_MS });
     await adapter.enqueue([newJob({ id: 'child', group, queue: 'other', parent: 'waiter' })], { lease: waiter! });
     const key = redis.space.key('c:wait:other acme');
-    await redis.server.do('del', key);
+    await damage(key);
     await redis.space.requestRepair();
     await eventually(async () => expect(await redis.server.do('zrange', key, 0, -1)).toEqual(['2 child', '2 new']));
   });
@@ -94,6 +103,18 @@ describeRedis('ranks in Redis', () => {
     await redis.space.requestRepair();
     await eventually(async () => expect(await redis.server.do('hvals', redis.space.key('ranked'))).toEqual([' 5:b ']));
     expect(await hintKeys()).toEqual(['c:ranks:default 5:b', 'ranked']);
+  });
+
+  it('lose the hint that a worker of version 2.0.0 has left of a job that it took', async () => {
+    await addChildren([{ id: 'taken' }]);
+    const key = redis.space.key('c:ranks:default 5:fault');
+    const [hint] = (await redis.server.do('zrange', key, 0, -1)) as string[];
+    expect(await claimIds(1)).toEqual(['taken']);
+    await redis.server.do('zadd', key, 0, hint!);
+    await redis.server.do('hset', redis.space.key('ranked'), 'default', ' 5:fault ');
+    await redis.space.requestRepair();
+    await eventually(async () => expect(await hintKeys()).toEqual([]));
+    expect(await drain(adapter)).toEqual(['ordinary']);
   });
 
   it('determine the order of an export, but not the age of the backlog', async () => {
