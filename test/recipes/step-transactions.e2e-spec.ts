@@ -54,7 +54,7 @@ describePostgres('the row of a step', () => {
     expect(await rowsAfterFinishing(dataDir, event)).toBe(1);
   });
 
-  it('is lost if the transaction surrounds the handler', async () => {
+  it('is lost if a transaction that is passed as an argument surrounds the handler', async () => {
     expect(await rowsAfterFinishing(orchd.folder(), 'around')).toBe(0);
   });
 });

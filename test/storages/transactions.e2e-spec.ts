@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { drizzle } from 'drizzle-orm/node-postgres';
@@ -12,6 +13,7 @@ import { describePostgres, PostgresServer } from '../../libs/storage/src/adapter
 import { withQuery } from '../../libs/storage/src/contract/orm-transactions.js';
 
 const JOB = { queue: 'default', type: 'noop', payload: `{"text":"it's ? :a $1 \\u00e9"}` };
+const QUIET = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const STOP = new Error('rolled back');
 
 type Work = (transaction: AnyTransaction) => Promise<void>;
@@ -129,6 +131,48 @@ describePostgres('the transactions of database libraries', () => {
     } finally {
       await queue.close();
     }
+  });
+
+  it.each(Object.keys(libraries))('stop a job whose step or cursor would join them through the async context (%s)', async (name) => {
+    const current = new AsyncLocalStorage<object>();
+    const transactional = (work: Work) => libraries[name]!((transaction) => current.run({ transaction }, work, transaction));
+    const handlers: Record<string, (job: Job, ctx: WorkflowContext) => Promise<unknown>> = {
+      step: (_, ctx) => transactional(() => ctx.step('a', () => undefined)),
+      cursor: (_, ctx) => transactional(() => ctx.save(1)),
+      inside: (_, ctx) => ctx.step('a', (step) => transactional((transaction) => step.complete({ transaction }))),
+      passed: (_, ctx) => transactional((transaction) => ctx.save(1, { transaction })),
+    };
+    await using queue = await createQueue({
+      storage: 'postgres',
+      postgresUrl: server.url(),
+      postgresSchema: `ambient_${name.toLowerCase()}`,
+      handlers,
+      log: QUIET,
+    });
+    const jobs = await Promise.all(Object.keys(handlers).map(async (type) => queue.waitFor((await queue.enqueue({ type })).id)));
+    const stopped = ['dead', expect.stringContaining('was called inside a transaction')];
+    expect(jobs.map((job) => (job?.error ? [job.state, job.error.message] : job?.state))).toEqual([stopped, stopped, 'done', 'done']);
+  });
+
+  it('let a step run next to a pool that is in use, an ORM, and transactions that have finished', async () => {
+    const dataSource = await new DataSource({ type: 'postgres', url: server.url() }).initialize();
+    const knex = knexOf({ client: 'pg', connection: server.url() });
+    const kysely = new Kysely<object>({ dialect: new PostgresDialect({ pool }) });
+    const committed = await kysely.startTransaction().execute();
+    await committed.commit().execute();
+    const stores: unknown[] = [pool, dataSource, dataSource.manager, knex, kysely, committed, drizzle(pool)];
+    await dataSource.transaction((manager) => Promise.resolve(stores.push(manager, manager.queryRunner)));
+    await knex.transaction((trx) => Promise.resolve(stores.push(trx)));
+    const current = new AsyncLocalStorage<unknown>();
+    const steps = (_: Job, ctx: WorkflowContext) =>
+      Promise.all(stores.flatMap((store) => [store, { store }]).map((store, i) => current.run(store, () => ctx.step(`${i}`, () => i))));
+    await using queue = await createQueue({ storage: 'memory', handlers: { steps } });
+
+    // These transactions reuse the connections of those that have finished.
+    const job = dataSource.transaction(() =>
+      drizzle(pool).transaction(async () => queue.waitFor((await queue.enqueue({ type: 'steps' })).id)),
+    );
+    expect(await job.finally(() => Promise.all([dataSource.destroy(), knex.destroy()]))).toMatchObject({ state: 'done' });
   });
 
   /** Runs `work` in a transaction of the library, and rolls it back. */
