@@ -4,24 +4,24 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { createQueue, type Queue } from 'orchd';
+import { createQueue, type CreateQueueOptions, type Queue } from 'orchd';
 import { systemClock } from '../../libs/storage/src/contract/index.js';
-import { ServiceFixture } from '../harness/index.js';
-import { importRelease, LAST_RELEASE } from '../harness/releases.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
+import { HISTORY, importRelease, LAST_RELEASE } from '../harness/releases.js';
 import { leaveUnfinished, workerFor, WORKFLOWS, workflowsOf } from './unfinished-workflows.js';
+import { DAY } from './workflow-script.js';
 
 const GOLDEN = join(import.meta.dirname, 'golden');
 const SEGMENT = 'wal-0000000001.log';
-const DAY = 86_400_000;
 const orchd = new ServiceFixture('file');
 
 if (process.env.ORCHD_GOLDEN === 'write-workflows') {
   it(`writes the log of ${LAST_RELEASE}`, async () => {
     const [dataDir, outage] = [orchd.folder(), new AbortController()];
-    const { runs, options } = workerFor(workflowsOf(LAST_RELEASE), outage.signal);
-    const queue = await (await importRelease()).createQueue({ ...options, dataDir });
+    const worker = workerFor(workflowsOf(LAST_RELEASE), outage.signal);
+    const queue = await (await importRelease()).createQueue({ ...worker.options, dataDir });
     try {
-      await leaveUnfinished(queue, runs);
+      await leaveUnfinished(queue, worker);
       const { jobs } = await queue.list({ limit: 100 });
       mkdirSync(join(GOLDEN, LAST_RELEASE));
       writeFileSync(join(GOLDEN, LAST_RELEASE, `${SEGMENT}.gz`), gzipSync(readFileSync(join(dataDir, SEGMENT))));
@@ -39,33 +39,34 @@ describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
     writtenAt: number;
     states: Record<string, string>;
   };
-  const { runs, options } = workerFor(workflowsOf(release));
 
   /** Opens a copy of the log with a clock that starts at the given time. */
-  function open(time: number): Promise<Queue> {
+  function open(time: number, options: CreateQueueOptions, create = createQueue): Promise<Queue> {
     const [dataDir, shift] = [orchd.folder(), time - Date.now()];
     writeFileSync(join(dataDir, SEGMENT), gunzipSync(readFileSync(join(GOLDEN, release, `${SEGMENT}.gz`))));
-    return createQueue({ ...options, dataDir, clock: { ...systemClock, wallMs: () => Date.now() + shift } });
+    return create({ ...options, dataDir, clock: { ...systemClock, wallMs: () => Date.now() + shift } });
   }
 
   it('has every job in its state, and a timeline for each', async () => {
-    const queue = await open(writtenAt);
+    const queue = await open(writtenAt, workerFor(workflowsOf(release)).options);
     try {
       const { jobs } = await queue.list({ limit: 100 });
-      expect(Object.fromEntries(jobs.map(({ id, state }) => [id, state]))).toEqual({
-        ...states,
-        crashed: expect.stringMatching(/ready|delayed/),
-      });
+      const reopened = Object.entries(states).map(([id, state]) => [
+        id,
+        state === 'active' ? expect.stringMatching(/ready|delayed/) : state,
+      ]);
+      expect(Object.fromEntries(jobs.map(({ id, state }) => [id, state]))).toEqual(Object.fromEntries(reopened));
       for (const id of workflowsOf(release)) expect((await queue.timeline(id))!.entries).not.toEqual([]);
     } finally {
       await queue.close();
     }
   });
 
-  describe('eight days later', () => {
+  function itFinishesWorkflows(load: () => Promise<{ createQueue: typeof createQueue }>): void {
+    const { runs, options } = workerFor(workflowsOf(release));
     let queue: Queue;
     beforeAll(async () => {
-      queue = await open(writtenAt + 8 * DAY);
+      queue = await open(writtenAt + 8 * DAY, options, (await load()).createQueue);
       await queue.resume('default');
     });
     afterAll(() => queue.close());
@@ -76,5 +77,10 @@ describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
       expect(await queue.waitFor(id)).toMatchObject(workflow.job);
       expect(runs[id]).toEqual(workflow.runs);
     });
-  });
+  }
+
+  describe('eight days later', () => itFinishesWorkflows(() => Promise.resolve({ createQueue })));
+
+  // This proves that the expected results are those of the release.
+  if (release === LAST_RELEASE) describeWith([HISTORY], 'eight days later, on that release', () => itFinishesWorkflows(importRelease));
 });

@@ -1,46 +1,14 @@
 // The workflows in the golden logs. A release has left each of them unfinished during an outage, and this version must finish it.
-import type { CancelContext, CreateQueueOptions, HandlerOptions, Job, JobRequest, Queue, WorkflowContext } from 'orchd';
+import { setTimeout } from 'node:timers/promises';
+import { inspect } from 'node:util';
+import type { CancelContext, CreateQueueOptions, Job, Queue, WorkflowContext } from 'orchd';
 import { eventually } from '../harness/index.js';
+import { RACES } from './unfinished-races.js';
+import { done, retry, WEEK, type Part, type Work, type Workflow } from './workflow-script.js';
 
-const WEEK = 604_800_000;
 /** A signal of this size is not copied into the saved wait. */
 const LONG_NOTE = 'x'.repeat(2000);
 
-/** Each function returns a step's function, which records its run and returns its name. */
-interface Work {
-  readonly done: (name: string) => () => string;
-  /** The step fails during the outage. */
-  readonly flaky: (name: string) => () => string;
-  /** The step does not return during the outage. */
-  readonly hanging: (name: string) => () => string | Promise<string>;
-}
-
-interface Workflow {
-  /** The first release that can run the workflow. Its log, and those of all later releases, have the job. */
-  readonly since: string;
-  readonly request?: Partial<JobRequest>;
-  readonly options?: HandlerOptions;
-  readonly handle: (ctx: WorkflowContext, work: Work) => Promise<unknown>;
-  readonly onCancel?: (ctx: CancelContext, work: Work) => Promise<unknown>;
-  /** What the operator did during the outage, once the job had stopped. */
-  readonly before?: (queue: Queue, id: string) => Promise<unknown>;
-  /** Whether the operator finally retried the job, while the queue was paused. */
-  readonly isRetried?: true;
-  /** What the operator does eight days later. */
-  readonly after?: (queue: Queue, id: string) => Promise<unknown>;
-  /** The steps that are left to run, and how the job finishes. */
-  readonly runs: readonly string[];
-  readonly job: Partial<Job>;
-}
-
-/** The payload of a child that records its run for the workflow `of`. */
-interface Part {
-  readonly of: string;
-  readonly name: string;
-}
-
-const done = (result: unknown): Partial<Job> => ({ state: 'done', result });
-const retry = (queue: Queue, id: string) => queue.retry(id);
 const chargeAndShip: Workflow['handle'] = async (ctx, work) => [
   await ctx.step('charge', work.done('charge')),
   await ctx.step('ship', work.flaky('ship')),
@@ -57,39 +25,27 @@ const fallBack: Workflow['handle'] = async (ctx, work) => {
 };
 const FALLS_BACK = { handle: fallBack, runs: ['ship'], job: done(['invoice after E_DOWN', 'ship']) };
 
-/** Resolves with the signal's name. */
-const receive = (ctx: WorkflowContext, signal: string, name = signal) => ctx.waitForSignal(name, { signal }).then(() => signal);
-/** Returns an operator's action that sends these signals in order. */
-const send =
-  (...signals: string[]) =>
-  async (queue: Queue, id: string): Promise<void> => {
-    for (const signal of signals) await queue.signal(id, signal);
-  };
-/** Resolves with the result of one child. */
-const part = async (ctx: WorkflowContext, of: string, name: string, delayMs = 0) =>
-  (await ctx.children(name, [{ type: 'part', payload: { of, name }, delayMs }]).results())[0];
+const TIMESTAMP = '2027-01-05T12:00:00.123Z';
+declare const Temporal: { Instant: { from(text: string): unknown } };
 
-/** Races two signals, and acts on the winner in a step whose name differs for each of them. */
-async function decide(ctx: WorkflowContext, work: Work, round = ''): Promise<string> {
-  const winner = await Promise.race(['approve', 'reject'].map((signal) => receive(ctx, signal, signal + round)));
-  return ctx.step(`on-${winner}${round}`, work.done(winner + round));
-}
-
-const decideAndSleep =
-  (ms: number): Workflow['handle'] =>
-  async (ctx, work) => {
-    const decision = await decide(ctx, work);
-    await ctx.sleep('cool-off', ms);
-    return [decision, await ctx.step('file', work.done('file'))];
-  };
-
-/** Joins two waits, of which the first is followed by a step in its own branch. */
-const join =
-  (first: (ctx: WorkflowContext) => Promise<unknown>, second: (ctx: WorkflowContext) => Promise<unknown>): Workflow['handle'] =>
-  async (ctx, work) => {
-    const branch = first(ctx).then(async (value) => [value, await ctx.step('note', work.done('note'))]);
-    return [...(await Promise.all([branch, second(ctx)])).flat(), await ctx.step('ship', work.done('ship'))];
-  };
+/** Saves a value in a step, inside the value of another step, and as the cursor. All three must be replayed as `saved`. */
+const replays = (create: () => unknown, saved: unknown): Workflow => ({
+  since: '2.1.0',
+  until: '2.1.0',
+  async handle(ctx, work) {
+    function value(): unknown {
+      work.done('value')();
+      return create();
+    }
+    const values = [await ctx.step('plain', value), await ctx.step('nested', () => ({ values: [value()] }))];
+    if ((await ctx.cursor()) === undefined) await ctx.save(value());
+    await ctx.sleep('cool-off', WEEK);
+    // A job's result is JSON, which would hide the difference between a `Date` and its string.
+    return inspect([...values, await ctx.cursor()], { depth: null });
+  },
+  runs: [],
+  job: done(inspect([saved, { values: [saved] }, saved], { depth: null })),
+});
 
 /** The key is the id and the type of the job. */
 export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
@@ -120,7 +76,7 @@ export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
   },
   backoff: { since: '0.3.0', request: { maxAttempts: 2, backoff: { baseMs: WEEK / 2, capMs: WEEK / 2 } }, ...SHIPS },
   dead: { since: '0.3.0', after: retry, ...SHIPS },
-  retried: { since: '0.3.0', isRetried: true, ...SHIPS },
+  retried: { since: '0.3.0', whilePaused: retry, ...SHIPS },
   crashed: {
     since: '0.3.0',
     ...SHIPS,
@@ -156,7 +112,7 @@ export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
   },
   'final-failure': { since: '0.5.0', options: WITH_ATTEMPTS, ...FALLS_BACK },
   'step-backoff': { since: '0.5.0', options: { steps: { maxAttempts: 2, backoff: { delayMs: WEEK } } }, ...SHIPS },
-  'step-retried': { since: '0.5.0', options: WITH_ATTEMPTS, isRetried: true, ...SHIPS },
+  'step-retried': { since: '0.5.0', options: WITH_ATTEMPTS, whilePaused: retry, ...SHIPS },
   refunded: {
     since: '0.5.0',
     options: WITH_ATTEMPTS,
@@ -195,96 +151,23 @@ export const WORKFLOWS: Readonly<Record<string, Workflow>> = {
     runs: ['refund'],
     job: { state: 'cancelled' },
   },
-  'race-open': { since: '2.0.0', handle: decide, after: send('approve'), runs: ['approve'], job: done('approve') },
-  // Version 2.0.0 served the waits in the order of their calls, so it acted on the later signal.
-  'race-won': {
-    since: '2.0.0',
-    handle: decideAndSleep(WEEK),
-    before: send('reject', 'approve'),
-    runs: ['file'],
-    job: done(['approve', 'file']),
-  },
-  // After acting on the winner, version 2.0.0 waited for the loser instead of starting the sleep.
-  'race-loser-waits': {
-    since: '2.0.0',
-    handle: decideAndSleep(1),
-    before: send('approve'),
-    after: send('reject'),
-    runs: ['file'],
-    job: done(['approve', 'file']),
-  },
-  // Both waits of the first round have finished, and the second round has a winner.
-  'race-loop': {
-    since: '2.0.0',
-    handle: async (ctx, work) => [await decide(ctx, work, '-1'), await decide(ctx, work, '-2'), await decide(ctx, work, '-3')],
-    before: send('reject', 'approve', 'approve'),
-    after: send('approve', 'reject'),
-    runs: ['approve-3'],
-    job: done(['approve-1', 'approve-2', 'approve-3']),
-  },
-  'join-signals': {
-    since: '2.0.0',
-    handle: join(
-      (ctx) => receive(ctx, 'legal'),
-      (ctx) => receive(ctx, 'finance'),
-    ),
-    before: send('legal'),
-    after: send('finance'),
-    runs: ['ship'],
-    job: done(['legal', 'note', 'finance', 'ship']),
-  },
-  'join-sleeps': {
-    since: '2.0.0',
-    handle: join(
-      (ctx) => ctx.sleep('first', 4 * WEEK).then(() => 'first'),
-      (ctx) => ctx.sleep('second', WEEK).then(() => 'second'),
-    ),
-    before: (queue, id) => queue.runNow(id),
-    runs: ['ship'],
-    job: done(['first', 'note', 'second', 'ship']),
-  },
-  'join-children': {
-    since: '2.0.0',
-    handle: join(
-      (ctx) => part(ctx, 'join-children', 'early', 4 * WEEK),
-      (ctx) => part(ctx, 'join-children', 'late', WEEK),
-    ),
-    async before(queue, parent) {
-      const { jobs } = await queue.search({ parent });
-      await queue.runNow(jobs.find(({ payload }) => (payload as Part).name === 'early')!.id);
-    },
-    runs: ['late', 'note', 'ship'],
-    job: done(['early', 'note', 'late', 'ship']),
-  },
-  'join-signal-open': {
-    since: '2.0.0',
-    handle: join(
-      (ctx) => part(ctx, 'join-signal-open', 'early'),
-      (ctx) => receive(ctx, 'legal'),
-    ),
-    after: send('legal'),
-    runs: ['ship'],
-    job: done(['early', 'note', 'legal', 'ship']),
-  },
-  'join-child-open': {
-    since: '2.0.0',
-    handle: join(
-      (ctx) => receive(ctx, 'legal'),
-      (ctx) => part(ctx, 'join-child-open', 'late', WEEK),
-    ),
-    before: send('legal'),
-    runs: ['late', 'ship'],
-    job: done(['legal', 'note', 'late', 'ship']),
-  },
+  'saved-date': replays(() => new Date(TIMESTAMP), TIMESTAMP),
+  'saved-instant': replays(() => Temporal.Instant.from(TIMESTAMP), TIMESTAMP),
+  'saved-date-string': replays(() => TIMESTAMP, TIMESTAMP),
+  'saved-buffer': replays(() => Buffer.from([1, 255]), { type: 'Buffer', data: [1, 255] }),
+  'saved-bytes': replays(() => Uint8Array.of(1, 255), { 0: 1, 1: 255 }),
+  ...RACES,
 };
 
 export function workflowsOf(release: string): string[] {
-  return Object.keys(WORKFLOWS).filter((id) => WORKFLOWS[id]!.since.localeCompare(release, 'en', { numeric: true }) <= 0);
+  const compare = (version: string): number => version.localeCompare(release, 'en', { numeric: true });
+  return Object.keys(WORKFLOWS).filter((id) => compare(WORKFLOWS[id]!.since) <= 0 && compare(WORKFLOWS[id]!.until ?? release) >= 0);
 }
 
-/** Returns the options of a process that runs these workflows, and the steps that it has run for each. */
+/** Returns the options of a process that runs these workflows, the steps that it has run for each, and the ids of those that hang. */
 export function workerFor(ids: readonly string[], outage?: AbortSignal) {
   const runs = Object.fromEntries(ids.map((id) => [id, [] as string[]]));
+  const hanging = new Set<string>();
   const workOf = (id: string): Work => {
     function run(name: string): string {
       runs[id]!.push(name);
@@ -293,8 +176,13 @@ export function workerFor(ids: readonly string[], outage?: AbortSignal) {
     return {
       done: (name) => () => run(name),
       flaky: (name) => () => (outage ? fail(run(name)) : run(name)),
-      hanging: (name) => () =>
-        outage ? new Promise((resolve) => outage.addEventListener('abort', resolve.bind(null, run(name)))) : run(name),
+      recovering: (name) => () => (outage && !runs[id]!.includes(name) ? fail(run(name)) : run(name)),
+      slow: (name, ms) => () => setTimeout(outage ? ms : 0, run(name)),
+      hanging: (name) => () => {
+        if (!outage) return run(name);
+        hanging.add(id);
+        return new Promise((resolve) => outage.addEventListener('abort', resolve.bind(null, run(name))));
+      },
     };
   };
   const handlers: CreateQueueOptions['handlers'] = {
@@ -312,7 +200,7 @@ export function workerFor(ids: readonly string[], outage?: AbortSignal) {
     ),
   };
   const ignore = (): void => undefined;
-  return { runs, options: { handlers, walSegmentBytes: 262_144, log: { debug: ignore, warn: ignore, error: ignore } } };
+  return { runs, hanging, options: { handlers, walSegmentBytes: 262_144, log: { debug: ignore, warn: ignore, error: ignore } } };
 }
 
 /** The error has no stack, which would put a path of the writer's machine into the log. */
@@ -321,10 +209,14 @@ function fail(name: string): never {
 }
 
 /** Enqueues the workflows, runs each of them as far as the outage allows, and pauses the queue. */
-export async function leaveUnfinished(queue: Queue, runs: Record<string, string[]>): Promise<void> {
+export async function leaveUnfinished(queue: Queue, { runs, hanging }: ReturnType<typeof workerFor>): Promise<void> {
+  // A job that is about to become due has not stopped yet.
   const isQuiet = async (): Promise<boolean> => {
     const { jobs } = await queue.list({ limit: 100 });
-    return jobs.every(({ id, state }) => (id === 'crashed' ? runs.crashed!.length === 2 : state !== 'ready' && state !== 'active'));
+    return jobs.every(
+      ({ id, state, runAt }) =>
+        hanging.has(id) || (state === 'delayed' ? runAt > Date.now() + 100 : state !== 'ready' && state !== 'active'),
+    );
   };
   for (const id of Object.keys(runs)) {
     await queue.enqueue({ id, type: id, maxAttempts: 1, ...WORKFLOWS[id]!.request });
@@ -333,5 +225,5 @@ export async function leaveUnfinished(queue: Queue, runs: Record<string, string[
     await eventually(`${id} to stop again`, isQuiet);
   }
   await queue.pause('default');
-  for (const id of Object.keys(runs)) if (WORKFLOWS[id]!.isRetried) await queue.retry(id);
+  for (const id of Object.keys(runs)) await WORKFLOWS[id]!.whilePaused?.(queue, id);
 }
