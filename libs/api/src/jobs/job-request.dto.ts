@@ -24,6 +24,15 @@ const DAY_MS = 86_400_000;
 export const MAX_KEY_LENGTH = 4096;
 export const STATE_LIST = new RegExp(`^(${JOB_STATES.join('|')})(,(${JOB_STATES.join('|')}))*$`);
 
+const KEY_FORMS = [
+  { type: 'string', minLength: 1, maxLength: MAX_KEY_LENGTH },
+  { type: 'integer', minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER },
+] as const;
+
+function isKey(value: unknown): boolean {
+  return Number.isSafeInteger(value) || length(value, 1, MAX_KEY_LENGTH);
+}
+
 /** The queue parses a string, and its errors are more specific than a format check could be. */
 export function IsTimestamp(): PropertyDecorator {
   return Satisfies((value) => isString(value) || (isInt(value) && min(value, 0)), {
@@ -58,10 +67,10 @@ export class GroupRateDto {
 
 /** Limits how many related jobs of a queue run at the same time, across all processes. */
 export class GroupDto {
-  /** Identifies the group within the job's queue, for example by a tenant's id. */
+  /** Identifies the group within the job's queue, for example by a tenant's id. 42 is the same as "42". */
   @IsDefined()
-  @Length(1, MAX_KEY_LENGTH)
-  readonly key!: string;
+  @Satisfies(isKey, { oneOf: KEY_FORMS })
+  readonly key!: string | number;
 
   /** How many jobs of the group may run at a time. With 1, they run in order. */
   @IsDefined()
@@ -88,10 +97,10 @@ export class ReplaceDto {
 
 /** A key that only one job of a type can hold at a time. */
 export class UniqueDto {
-  /** Any string, such as a URL. Jobs of different types can use the same key. */
+  /** Any string, such as a URL, or an integer. Jobs of different types can use the same key. */
   @IsDefined()
-  @Length(1, MAX_KEY_LENGTH)
-  readonly key!: string;
+  @Satisfies(isKey, { oneOf: KEY_FORMS })
+  readonly key!: string | number;
 
   /** When the job releases the key. Default: `finished`. */
   @IsIn(['started', 'finished'])
@@ -107,8 +116,8 @@ export class UniqueDto {
 export class DebounceDto {
   /** Requests with the same type and key are combined. */
   @IsDefined()
-  @Length(1, MAX_KEY_LENGTH)
-  readonly key!: string;
+  @Satisfies(isKey, { oneOf: KEY_FORMS })
+  readonly key!: string | number;
 
   /** The job runs once no request has arrived for this long, in ms. */
   @IsDefined()
@@ -129,12 +138,7 @@ const JOB_OPTIONS = {
   max_requeues: [IsInteger(0, LIMITS.attempts)],
   timeout_ms: [IsInteger(0, DAY_MS)],
   backoff: [IsObject(), Nested(() => BackoffDto)],
-  group: [
-    Satisfies((value) => isObject(value) || length(value, 1, MAX_KEY_LENGTH), {
-      oneOf: [{ type: 'string', minLength: 1, maxLength: MAX_KEY_LENGTH }, { type: 'object' }],
-    }),
-    Nested(() => GroupDto),
-  ],
+  group: [Satisfies((value) => isObject(value) || isKey(value), { oneOf: [...KEY_FORMS, { type: 'object' }] }), Nested(() => GroupDto)],
   remove_on_done: [IsBoolean()],
   remove_on_dead: [IsBoolean()],
 } satisfies Record<string, PropertyDecorator[]>;
@@ -208,9 +212,9 @@ export class JobRequestDto {
   @JobOption()
   readonly remove_on_dead?: boolean;
 
-  /** The job's group. A string is a key, and takes its limit from the handler's `groupLimit`. */
+  /** The job's group. A string or an integer is a key, and takes its limit from the handler's `groupLimit`. */
   @JobOption()
-  readonly group?: string | GroupDto;
+  readonly group?: string | number | GroupDto;
 
   /** While another job holds this key, the request returns that job. It cannot be combined with `id`, `dedupe_key` or `children`. */
   @IsObject()
@@ -260,10 +264,15 @@ export class JobChangeDto {
 }
 
 function toJobGroup({ key, limit, rate, keep_slot: keepSlot }: GroupDto): JobGroup {
-  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, perMs: rate.per_ms } }), ...(keepSlot !== undefined && { keepSlot }) };
+  return {
+    key: String(key),
+    limit,
+    ...(rate && { rate: { jobs: rate.jobs, perMs: rate.per_ms } }),
+    ...(keepSlot !== undefined && { keepSlot }),
+  };
 }
 
-export function toGroupDto({ key, limit, rate, keepSlot }: JobGroup): GroupDto {
+export function toGroupDto({ key, limit, rate, keepSlot }: JobGroup): GroupDto & { readonly key: string } {
   const dto = { key, limit, ...(rate && { rate: { jobs: rate.jobs, per_ms: rate.perMs } }) };
   return keepSlot === undefined ? dto : { ...dto, keep_slot: keepSlot };
 }

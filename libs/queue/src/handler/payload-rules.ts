@@ -1,6 +1,7 @@
 // Threads and processes load this file, so it must not import the storage package.
 import { inspect } from 'node:util';
 import type { JobRequest } from '../job/job-request.js';
+import { isKey } from '../job/request-keys.js';
 import { outputOf, PAYLOAD_SCHEMA, schemaOf, validate, whenReady, type Checked } from '../job/schema.js';
 import { failureText } from './failure-text.js';
 import type { HandlerOptions } from './handler.js';
@@ -52,9 +53,9 @@ function groupKey(group: NonNullable<PayloadRules['group']>, payload: unknown, {
   };
   const failed = (thrown: unknown): never => reject(`failed: ${failureText(thrown, MAX_ERROR_LENGTH)}`);
   const checked = (key: unknown): { value: string } => {
-    if (typeof key === 'string' && key !== '') return { value: key };
+    if (isKey(key)) return { value: String(key) };
     // The members of an object are not shown, because it may be the whole payload.
-    return reject(`returned ${inspect(key, { depth: -1 })} instead of a non-empty string`);
+    return reject(`returned ${inspect(key, { depth: -1 })} instead of a non-empty string or a safe integer`);
   };
   let key: unknown;
   try {

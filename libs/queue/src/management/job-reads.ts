@@ -13,8 +13,10 @@ import type { Timeline } from '../timeline/timeline-types.js';
 import { readTimeline } from '../timeline/timeline.js';
 import { checkedType } from '../waiting/results.js';
 import { Ancestry } from './ancestry.js';
+import { searchedKeys } from './job-filter.js';
 import { listJobs, searchJobs, toListedJobs, type JobSearch, type JobSearchResult } from './job-search.js';
 import { countQueue } from './queue-counts.js';
+import type { RequestKey } from '../job/request-keys.js';
 
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
 const LIST_FIELDS = [...LIST_FILTERS, 'states', 'limit', 'cursor', 'order', 'brief', 'patienceMs', 'offset', 'beforeId'];
@@ -43,7 +45,7 @@ export class JobReads {
     return read.catch((error: unknown) => readDespite(error, this.storage, id));
   }
 
-  async getByKey<P, R>(type: string, key: string): Promise<Job<P, R> | null> {
+  async getByKey<P, R>(type: string, key: RequestKey): Promise<Job<P, R> | null> {
     const record = await this.storage.getByKey(type, storedKey('key', key));
     if (record) assertReadable(record);
     return record && toJob<P, R>(await shown(this.storage, record));
@@ -63,9 +65,10 @@ export class JobReads {
     return job?.state === 'dead' || job?.state === 'cancelled' ? new Ancestry(this.storage).whyNotRetry(job) : null;
   }
 
-  async list(query: ListQuery & Pick<JobSearch, 'offset'>): Promise<JobList> {
+  async list(query: Omit<ListQuery, 'group' | 'uniqueKey'> & Pick<JobSearch, 'group' | 'uniqueKey' | 'offset'>): Promise<JobList> {
     checkOptionNames('list (search has more filters)', query, LIST_FIELDS);
-    const { jobs, nextCursor } = await listJobs(this.storage, query);
+    const { group, uniqueKey, ...others } = query;
+    const { jobs, nextCursor } = await listJobs(this.storage, { ...others, ...searchedKeys({ group, uniqueKey }) });
     return { jobs: await toListedJobs(this.storage, jobs, query.brief), nextCursor };
   }
 

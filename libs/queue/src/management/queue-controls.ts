@@ -2,6 +2,7 @@ import type { GroupList, GroupOverride, GroupQuery, PauseOptions, StorageAdapter
 import { checkOptionNames } from '@orchd/storage/internal';
 import { checkOverride, searchedKey } from '../job/composition.js';
 import { rejectTimestamp } from '../mistakes/timestamps.js';
+import type { RequestKey } from '../job/request-keys.js';
 
 /** The workers of this process, which have jobs and rates of their own that a change must reach. */
 interface LocalWorkers {
@@ -27,13 +28,13 @@ export class QueueControls {
     return this.storage.resume(queue);
   }
 
-  async groups(queue: string, query: GroupQuery): Promise<GroupList> {
+  async groups(queue: string, query: Omit<GroupQuery, 'key'> & { readonly key?: RequestKey }): Promise<GroupList> {
     checkOptionNames('groups', query, ['limit', 'key', 'pausedFirst']);
     const { key } = query;
     return this.storage.groups(queue, { ...query, key: key === undefined ? key : searchedKey('key', key) });
   }
 
-  async pauseGroup(queue: string, key: string, options: PauseOptions): Promise<void> {
+  async pauseGroup(queue: string, key: RequestKey, options: PauseOptions): Promise<void> {
     const groupKey = searchedKey('key', key);
     checkOptionNames('pauseGroup', options, ['forMs']);
     rejectTimestamp('forMs', options.forMs);
@@ -41,13 +42,13 @@ export class QueueControls {
     this.pool?.releasePrefetched(queue, groupKey);
   }
 
-  async resumeGroup(queue: string, key: string): Promise<void> {
+  async resumeGroup(queue: string, key: RequestKey): Promise<void> {
     const groupKey = searchedKey('key', key);
     this.pool?.resetRate(queue, groupKey);
     return this.storage.resumeGroup(queue, groupKey);
   }
 
-  async overrideGroup(queue: string, key: string, override: GroupOverride | null): Promise<void> {
+  async overrideGroup(queue: string, key: RequestKey, override: GroupOverride | null): Promise<void> {
     const groupKey = searchedKey('key', key);
     if (override !== null) checkOverride(groupKey, override);
     this.pool?.resetRate(queue, groupKey);

@@ -3,7 +3,8 @@ import { lastValue } from '../handler/observable.js';
 import { resultOf } from '../handler/returned-value.js';
 import type { JobRequest } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
-import type { EnqueueContext } from './middleware.js';
+import type { EnqueueContext, EnqueueRequest } from './middleware.js';
+import { withStringKeys } from '../job/request-keys.js';
 
 /** The common shape of handler and enqueue middleware. `S` is what the middleware may replace: a job, or a list of requests. */
 export type Layer<S, C, R> = (subject: S, ctx: C, next: (subject?: S) => Promise<R>) => unknown;
@@ -110,7 +111,7 @@ export class EnqueueChain {
   #checked(layer: EnqueueLayer, field: string): EnqueueLayer {
     return async (requests, ctx, next) => {
       // These are copies, so that middleware which assigns to a request does not change the caller's object.
-      const copies = requests.map((request) => ({ ...request, queue: this.queueOf(request) }));
+      const copies = requests.map((request) => ({ ...withStringKeys(request), queue: this.queueOf(request) }) as EnqueueRequest);
       let problem: string | null = 'must call next(), or throw to reject the jobs';
       const returned = layer(copies, ctx, (changed = copies) => {
         if (!isSameShape(changed, requests)) {
