@@ -9,6 +9,8 @@ import { typeErrors } from '../harness/type-check.js';
 const REPORT = 'docs/api/report.api.md';
 /** No entry point exports these unions. The report has them only because internal declarations refer to them. */
 const INTERNAL = ['EventOfJob', 'JobEvent'];
+/** These types of arguments accept more values, as the upgrade page says. */
+const WIDENED = ['Instant'];
 
 /** Returns the members of each type that is a union of strings and of other named types. */
 function unionsIn(report: string): Record<string, string[]> {
@@ -19,7 +21,7 @@ function unionsIn(report: string): Record<string, string[]> {
 describeWith([HISTORY], 'the public unions', () => {
   it(`have the same members as in ${LAST_RELEASE}`, () => {
     const released = unionsIn(readReleasedFile(REPORT));
-    for (const name of INTERNAL) delete released[name];
+    for (const name of [...INTERNAL, ...WIDENED]) delete released[name];
     expect(Object.keys(released)).toEqual(expect.arrayContaining(['HttpErrorCode', 'SkipReason']));
     expect(unionsIn(readFileSync(join(import.meta.dirname, '../..', REPORT), 'utf8'))).toMatchObject(released);
   });

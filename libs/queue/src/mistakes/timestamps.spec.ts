@@ -41,7 +41,7 @@ it.each<[string, string, (ctx: WorkflowContext) => unknown]>([
   ['SnoozeJob', 'ms', () => Promise.reject(new SnoozeJob(AT))],
   ['RateLimited', 'ms', () => Promise.reject(new RateLimited(AT))],
   ['RateLimited', 'defaultMs', () => Promise.reject(new RateLimited(new Response(), { defaultMs: AT }))],
-  ['ctx.sleep', 'ms', (ctx) => ctx.sleep('nap', AT)],
+  ['ctx.sleep', 'time', (ctx) => ctx.sleep('nap', AT)],
   ['ctx.waitForSignal', 'timeoutMs', (ctx) => ctx.waitForSignal('go', { timeoutMs: AT })],
   ['ctx.children', 'timeoutMs', (ctx) => ctx.children('all', [{ type: 'main', delayMs: YEAR }], { timeoutMs: AT })],
   ['a child', 'delayMs', (ctx) => ctx.children('all', [{ type: 'main', delayMs: AT }])],
@@ -113,7 +113,7 @@ it('fails the attempt for a timestamp in a thread', async () => {
   const f = await SandboxFixture.create({}, 'thread');
   try {
     f.handler('main', `export default (job, ctx) => ctx.sleep('nap', ${AT});`, { maxAttempts: 1 });
-    expect((await f.inState(await f.enqueue('main'), 'dead')).error?.message).toContain(problem('ms'));
+    expect((await f.inState(await f.enqueue('main'), 'dead')).error?.message).toContain(problem('time'));
   } finally {
     await f.close();
   }

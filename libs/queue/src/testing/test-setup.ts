@@ -1,4 +1,6 @@
 import { performance } from 'node:perf_hooks';
+import { checkInteger } from '@orchd/storage/internal';
+import { timestampMs, type Instant } from '../job/instant.js';
 import type { Log } from '../logging/log.js';
 import { clearInterval, setInterval } from '../real-timers.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
@@ -19,8 +21,9 @@ export class TestSetup {
   readonly storage: WatchedStorage;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(startAt: number | undefined, log: Pick<Log, 'warn'>) {
-    this.clock = new TestClock(startAt);
+  constructor(startAt: Instant | undefined, log: Pick<Log, 'warn'>) {
+    if (typeof startAt === 'number') checkInteger('startAt', startAt, 0, Number.MAX_SAFE_INTEGER);
+    this.clock = new TestClock(startAt === undefined || typeof startAt === 'number' ? startAt : timestampMs('startAt', startAt));
     this.storage = new WatchedStorage({ clock: this.clock, random: NO_JITTER });
     this.storage.onMixedClocks = () => log.warn(MIXED_CLOCKS);
   }

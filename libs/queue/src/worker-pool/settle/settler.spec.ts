@@ -53,7 +53,11 @@ describe('Settler', () => {
     jest.spyOn(fixture.storage, 'ack').mockRejectedValueOnce(new OrchdError('invalid_argument', 'result: must not exceed 9 characters'));
     (await fixture.entry(1)).resolve('much too long');
     const lost = 'its result could not be stored: result: must not exceed 9 characters';
-    expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, result: null, log: [lost] });
+    expect(await fixture.inState(id, 'done')).toMatchObject({
+      starts: 1,
+      result: '{"$lost":"longer than the storage accepts"}',
+      log: [lost],
+    });
     expect(fixture.logged).toContain(`job ${id} (job) is done, but ${lost}`);
   });
 
