@@ -46,6 +46,13 @@ function onCancel(job, ctx) {
   return ctx.step('refund', fail).catch((error) => ctx.step('voucher', () => null).then(() => Promise.reject(error)));
 }`;
 
+const REPORT = `
+export const type = 'report';
+export async function handle(job, ctx) {
+  const pdf = await ctx.step('render', () => Buffer.alloc(1500));
+  return { pdf, ids: Array.from({ length: 100 }, (_, i) => i), shops: [{ prices: new Map() }] };
+}`;
+
 describeWith([CHROMIUM], "a job's timeline", () => {
   const orchd = new ServiceFixture('file');
   const { open } = new BrowserFixture();
@@ -58,6 +65,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     writeFileSync(join(handlers, 'order.mjs'), ORDER);
     writeFileSync(join(handlers, 'booking.mjs'), BOOKING);
     writeFileSync(join(handlers, 'campaign.mjs'), CAMPAIGN);
+    writeFileSync(join(handlers, 'report.mjs'), REPORT);
     service = await orchd.start({ flags: ['--handlers', handlers] });
     jobs = new JobClient(service);
   });
@@ -209,6 +217,28 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     await run('cancel', '--force');
     expect(await jobs.reached(id, 'cancelled')).toMatchObject({ clean_up: 'skipped' });
     expect((await run('start-over')).stderr).toContain(': "charge".');
+  });
+
+  it('summarizes bytes and long lists of numbers, and gives the reason for a lost part of a result', async () => {
+    const run = async (...flags: string[]) => {
+      const command = orchd.launchBare({ flags, env: { ORCHD_URL: service.url } });
+      await command.exited;
+      return command.stdout;
+    };
+    const [pdf, ids, lost] = ['(a Buffer of 1,500 bytes)', '(100 numbers: 0, 1, 2, …)', '(not stored, because it is a Map)'];
+    const finished = await run('enqueue', 'report', '--wait');
+    expect(finished).toContain(`result    {"pdf":${pdf},"ids":${ids},"shops":[{"prices":${lost}}]}\n`);
+    const id = /^id +(\S+)/.exec(finished)![1]!;
+    expect(await run('jobs', 'show', id)).toContain(`render (step): ${pdf}\n`);
+    expect(await run('jobs', 'show', id, '--json')).toMatch(/"data":\[0,0,.*,98,99\].*\{"\$lost":"a Map"\}/);
+
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    await page.locator('#timeline code', { hasText: pdf }).waitFor();
+    const result = page.locator('section:has(> h2:text-is("Result")) .tree');
+    expect((await result.innerText()).split('\n')).toEqual([`pdf: ${pdf}`, `ids ${ids}`, 'shops 1 items', '0', `prices: ${lost}`]);
+    await result.getByText(ids).click();
+    expect(await result.innerText()).toContain('99: 99');
+    expect(complaints).toEqual([]);
   });
 
   it('prints the command that stops the wait, and no control character or credential', async () => {
