@@ -168,14 +168,17 @@ describe('the application of the README', () => {
 
 // Prisma is tested here, because it is too large to be a dev dependency.
 describePostgres('a transaction of Prisma', () => {
-  it('saves a job with its order, not after a rollback, and a conflict does no harm', async () => {
+  it('saves a job with its order, not after a rollback, survives a conflict, and keeps the types of a row in a step', async () => {
     const cwd = install.emptyFolder('prisma');
     writePrismaProject(cwd);
     await run(cwd, 'npm', 'install', ...QUIET, '--ignore-scripts', release.tarball, ...PRISMA_PACKAGES);
     await promisify(execFile)('npx', ['prisma', 'generate'], { cwd, env: { ...env, ...PRISMA_OFFLINE } });
     await run(cwd, 'npx', ...PRISMA_TYPE_CHECK);
     const server = await PostgresServer.start('fsync=off');
-    const printed = await run(cwd, process.execPath, 'main.mjs', server.url()).finally(() => server.stop());
+    const runBoth = async () =>
+      [await run(cwd, process.execPath, 'main.mjs', server.url()), await run(cwd, process.execPath, 'rows.mjs', server.url())] as const;
+    const [printed, copies] = await runBoth().finally(() => server.stop());
+    expect(copies).toBe('6\n');
     const kept = [{ id: 'committed' }];
     expect(JSON.parse(printed)).toMatchObject({
       seen: [null, 'conflict', null, 'conflict', 'rolled-back', 'invalid_argument'],
