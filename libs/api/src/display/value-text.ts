@@ -2,7 +2,7 @@
 const MAX_NUMBERS = 32;
 const FIRST_NUMBERS = 3;
 /** Matches the reasons that `markOfLoss` writes, because an application may have its own member `$lost`. */
-const LOSS = /^(a Map$|a Set$|longer than )/;
+const LOSS = /^(a (Map|Set|Blob|File)$|longer than )/;
 
 /** Formats a saved value or a result as one line of JSON, in which the parts that a person cannot read are summarized. */
 export function valueText(value: unknown): string {

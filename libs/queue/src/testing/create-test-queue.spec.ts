@@ -184,7 +184,7 @@ describe('createTestQueue', () => {
   });
 
   it.each([{ wrokers: 1 }, { startAt: '2030' }, { leaseMs: -1 }])('rejects the option %j', async (options) => {
-    await expect(createTestQueue(options as TestQueueOptions)).rejects.toThrow(Object.keys(options)[0]);
+    await expect(createTestQueue(options)).rejects.toThrow(Object.keys(options)[0]);
   });
 
   it('rejects a negative duration', async () => {
