@@ -62,7 +62,7 @@ describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
     }
   });
 
-  function itFinishesWorkflows(load: () => Promise<{ createQueue: typeof createQueue }>): void {
+  function itFinishesWorkflows(load: () => Promise<{ createQueue: typeof createQueue }>, isRelease = false): void {
     const { runs, options } = workerFor(workflowsOf(release));
     let queue: Queue;
     beforeAll(async () => {
@@ -72,7 +72,7 @@ describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
     afterAll(() => queue.close());
 
     it.each(workflowsOf(release))('finishes the workflow "%s", and repeats no step', async (id) => {
-      const workflow = WORKFLOWS[id]!;
+      const workflow = { ...WORKFLOWS[id]!, ...(isRelease && WORKFLOWS[id]!.onRelease) };
       await workflow.after?.(queue, id);
       expect(await queue.waitFor(id)).toMatchObject(workflow.job);
       expect(runs[id]).toEqual(workflow.runs);
@@ -82,5 +82,6 @@ describe.each(readdirSync(GOLDEN))('the log that %s has left', (release) => {
   describe('eight days later', () => itFinishesWorkflows(() => Promise.resolve({ createQueue })));
 
   // This proves that the expected results are those of the release.
-  if (release === LAST_RELEASE) describeWith([HISTORY], 'eight days later, on that release', () => itFinishesWorkflows(importRelease));
+  if (release === LAST_RELEASE)
+    describeWith([HISTORY], 'eight days later, on that release', () => itFinishesWorkflows(importRelease, true));
 });

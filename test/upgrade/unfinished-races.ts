@@ -74,6 +74,9 @@ const hasWon = (winner: string, race: Race): Workflow => ({
   job: done([winner, 'file']),
 });
 
+/** Like `hasWon`, for a step that later releases would let lose. */
+const hadWon = (winner: string, race: Race): Workflow => ({ ...hasWon(winner, race), until: '2.1.0' });
+
 /** The log has no winner yet. These steps run before the race is decided. */
 const willWin = (winner: string, race: Race, ...runs: string[]): Workflow => ({
   since: '2.1.0',
@@ -109,6 +112,7 @@ const ABORTED_EARLY = { request: { delayMs: WEEK }, before: abortAndRunNow };
 /** The winning step is saved, but the job has stopped in the next step, before any wait was saved. */
 const stopsAfterQuote = (how: 'flaky' | 'hanging'): Workflow => ({
   since: '2.1.0',
+  until: '2.1.0',
   ...ABORTED_EARLY,
   async handle(ctx, work) {
     const winner = await abortOrQuote(ctx, work);
@@ -246,17 +250,17 @@ export const RACES: Readonly<Record<string, Workflow>> = {
   },
 
   // Version 2.1.0 served no wait while a step was running, so the step won. It saved the loser's outcome during the next wait.
-  'step-beat-sleep': hasWon('quote', (ctx, work) => Promise.race([deadline(ctx, 1), quote(ctx, work)])),
-  'step-beat-later-sleep': hasWon('quote', (ctx, work) => Promise.race([quote(ctx, work), deadline(ctx, 1)])),
+  'step-beat-sleep': hadWon('quote', (ctx, work) => Promise.race([deadline(ctx, 1), quote(ctx, work)])),
+  'step-beat-later-sleep': hadWon('quote', (ctx, work) => Promise.race([quote(ctx, work), deadline(ctx, 1)])),
   // The deadline was saved before the step started, and passed while it was running.
-  'step-beat-saved-sleep': hasWon('quote', async (ctx, work) => {
+  'step-beat-saved-sleep': hadWon('quote', async (ctx, work) => {
     const limit = deadline(ctx, 1000);
     await ctx.sleep('start', 1);
     return Promise.race([limit, ctx.step('quote', work.slow('quote', 1100))]);
   }),
-  'step-beat-signal': { ...hasWon('quote', abortOrQuote), ...ABORTED_EARLY },
+  'step-beat-signal': { ...hadWon('quote', abortOrQuote), ...ABORTED_EARLY },
   'step-beat-later-signal': {
-    ...hasWon('quote', (ctx, work) => Promise.race([quote(ctx, work), receive(ctx, 'abort')])),
+    ...hadWon('quote', (ctx, work) => Promise.race([quote(ctx, work), receive(ctx, 'abort')])),
     ...ABORTED_EARLY,
   },
   'step-beat-signal-and-died': { ...stopsAfterQuote('flaky'), after: retry },
@@ -266,10 +270,15 @@ export const RACES: Readonly<Record<string, Workflow>> = {
   'step-beat-open-signal': { ...hasWon('quote', abortOrQuote), whilePaused: send('abort') },
 
   // The signal arrived during the backoff, and the step won with its second attempt.
-  'backoff-beat-signal': { ...hasWon('quote', abortOrRetry('recovering')), before: abortAndRunNow },
+  'backoff-beat-signal': { ...hadWon('quote', abortOrRetry('recovering')), before: abortAndRunNow },
   'backoff-without-signal': willWin('quote', abortOrRetry('flaky'), 'quote'),
-  // No winner is stored. The step wins because a wait cannot beat a step that has attempts left.
-  'backoff-with-signal': { ...willWin('quote', abortOrRetry('flaky'), 'quote'), before: send('abort') },
+  // No winner is stored, so the signal wins. In 2.1.0, a wait could not beat a step that had attempts left.
+  'backoff-with-signal': {
+    ...willWin('abort', abortOrRetry('flaky'), 'quote'),
+    until: '2.1.0',
+    before: send('abort'),
+    onRelease: { runs: ['quote', 'on-quote'], job: done('on-quote') },
+  },
 
   'join-steps-done': {
     since: '2.1.0',

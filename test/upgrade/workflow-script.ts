@@ -22,6 +22,8 @@ export interface Workflow {
   readonly since: string;
   /** The last release whose log has the job, if later ones would leave it in another state. */
   readonly until?: string;
+  /** What the release itself would do instead, if it had not stored the outcome yet. */
+  readonly onRelease?: Pick<Workflow, 'runs' | 'job'>;
   readonly request?: Partial<JobRequest>;
   readonly options?: HandlerOptions;
   readonly handle: (ctx: WorkflowContext, work: Work) => Promise<unknown>;

@@ -65,6 +65,7 @@ export async function runNode(node: Node, calls: Calls, see: (id: string, value:
 export async function modelOf(program: Node, worksIn: (hour: number) => boolean): Promise<Map<string, string>> {
   const values = new Map<string, string>();
   const pending: { at: number; resolve: () => void }[] = [];
+  const steps: (() => void)[] = [];
   const names = new Map<unknown, string>();
   let now = 0;
   const calls = {
@@ -74,12 +75,15 @@ export async function modelOf(program: Node, worksIn: (hour: number) => boolean)
       return promise;
     },
     race: (waits: Promise<void>[]) => Promise.race(waits.map((wait) => wait.then(() => ({ name: names.get(wait) })))),
-    step: (_name: string, run: () => unknown) => Promise.resolve(run()),
+    step: (_name: string, run: () => unknown) => new Promise((resolve) => steps.push(() => resolve(run()))),
   } as unknown as Calls;
   void runNode(program, calls, (id, value) => values.set(id, JSON.stringify(value)));
-  while (!values.has(program.id)) {
+  // A losing branch can still finish its running step.
+  while (!values.has(program.id) || steps.length > 0) {
     const [first] = pending.sort((a, b) => a.at - b.at);
-    if (first!.at <= now && worksIn(now / HOUR)) pending.shift()!.resolve();
+    // A wait that is already satisfied has finished before a step that has just started.
+    if (first && first.at <= now && worksIn(now / HOUR)) pending.shift()!.resolve();
+    else if (steps.length > 0) steps.shift()!();
     else now += HOUR;
     await setImmediate();
   }

@@ -154,15 +154,14 @@ describe('concurrent waits', () => {
     expect(result).toEqual(['x', 'y']);
   });
 
-  it('cause a warning if a branch is busy outside of steps while another one waits', async () => {
+  it('continue a branch that is busy outside of steps while another one waits', async () => {
     const branch: Program = (ctx) =>
       signal(ctx, 'paid')
         .then(() => turns(20))
         .then(() => ctx.step('ship', w.work('ship')));
     await (await w.start((ctx) => Promise.all([signal(ctx, 'signed'), branch(ctx)]))).play(['paid']);
-    await until(() => w.f.warned.length > 0, 'the warning');
-    expect(w.f.warned).toEqual([expect.stringContaining("ctx.step('ship') runs only after another wait has finished")]);
-    expect([(await w.play(['signed'])).state, w.ran]).toEqual(['done', ['ship']]);
+    await until(() => w.ran.length > 0, 'the step');
+    expect([(await w.play(['signed'])).state, w.ran, w.f.warned]).toEqual(['done', ['ship'], []]);
   });
 
   it('are rejected together if one has an invalid name', async () => {
