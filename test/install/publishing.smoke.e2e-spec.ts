@@ -22,4 +22,5 @@ it('the published README installs by name', async () => {
   expect(readme.match(/(?<=ORCHD_STORAGE=.*)np\w \w+$/gm)).toEqual(['npx orchd', 'npx orchd']);
 });
 
-it('a clone cannot be published', () => expect(run(cwd, 'npm', 'run', '--silent', 'prepublishOnly')).rejects.toThrow('Follow "Releasing"'));
+it('a clone cannot be published', () =>
+  expect(run(cwd, 'npm', 'run', '--silent', 'prepublishOnly')).rejects.toThrow('Follow docs/internals/releasing.md'));
