@@ -138,8 +138,9 @@ export class QueueParts {
     const { persistent, shared } = this.storage.capabilities;
     if (this.isCopy && !persistent && !shared) throw new InvalidArgumentError('storage', LOST_IN_COPY);
     // Running handlers may still enqueue. Otherwise they would fail, and all their work would be repeated after the restart.
+    // Other callers are accepted too, because recognizing a handler would need an AsyncLocalStorage around each one.
     if (!this.isDraining || this.pool?.isBusy) return;
-    // A job that the storage keeps is run by the next process.
+    // A job that the storage keeps is run by the next process. On the WAL, no other process could accept it while the running jobs finish.
     const { state } = this.storage.health();
     if (persistent && (state === 'open' || state === 'full')) return;
     throw new OrchdError('draining', 'this process is shutting down and accepts no jobs');

@@ -9,7 +9,10 @@ const WORK_MS = 20;
 const JOBS = 2000;
 /** One worker needs 40 s for 2,000 jobs. */
 const JOBS_OF_FEW = { 1: 250, 4: 1000 };
-/** After this many jobs, V8 has compiled the hot code. See ADR 0012. */
+/**
+ * After this many jobs, V8 has compiled the hot code. A cold run mostly measures Nest and Fastify, and the Go prototype needs no warm-up,
+ * so the warm figure is the main result. The service does not warm itself up, because that would delay every start.
+ */
 const WARM_UP_JOBS = 10_000;
 
 /** Experiment A measures jobs per second by number of workers, both cold and warm, and alternates with a bare server. */

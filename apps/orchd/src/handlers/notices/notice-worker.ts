@@ -33,6 +33,9 @@ interface NoticeWorkerOptions {
 /**
  * Posts notices one at a time. It is not part of the worker pool, so a silent chat holds none of the pool's workers, a busy pool delays no
  * notice, and a process without a pool posts too. Its outcomes are recorded, logged and counted like those of a remote worker.
+ *
+ * An extra queue in the pool would count toward its readiness and utilization, and a second pool would also prune and run schedules. This
+ * worker is not in the process list, so an order to stop a process does not reach it. Pausing its queue does.
  */
 export class NoticeWorker {
   readonly #log = new Logger(NoticeWorker.name);
