@@ -34,7 +34,7 @@ const TOKEN = 'the-token-of-an-operator';
 const READER = 'the-token-of-a-reader';
 const HOUR_MS = 3_600_000;
 const DELETE_OLD = `/bulk/delete?state=ready&older_than_ms=${HOUR_MS}`;
-const guide = new Guide('../libs/api/README.md').section('In an existing application');
+const guide = new Guide('reference/nest.md').section('In an existing application');
 const NAMES = {
   Public: () => SetMetadata('isPublic', true),
   SkipThrottle,

@@ -47,7 +47,7 @@ describeRedis('the storage that ConfigService selects', () => {
 
   it('is the Redis of the configuration', async () => {
     process.env.REDIS_URL = redis.server.url;
-    const { storageModule } = await new Guide('../libs/storage/README.md')
+    const { storageModule } = await new Guide('reference/nest.md')
       .section('Choosing the storage with ConfigService')
       .block<{ storageModule: common.DynamicModule }>(0, { '@nestjs/config': config, 'orchd/storage': { StorageModule } });
     const root = { module: MailModule, imports: [storageModule, queue.QueueModule.forRoot({ remoteTypes: ['mail.send'] })] };
