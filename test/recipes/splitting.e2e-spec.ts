@@ -1,15 +1,14 @@
-// These tests run the code and the commands of docs/storages/splitting.md, so that the page cannot drift from them.
+// These tests run the code and the commands of the pages on shards, so that those pages cannot drift from them.
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, jest } from '@jest/globals';
 import { transformSync } from '@swc/core';
 import { execFile } from 'node:child_process';
 import * as crypto from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { compileFunction } from 'node:vm';
 import * as orchd from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeRedis, RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
+import { Guide } from '../harness/guide.js';
 import { eventually } from '../harness/index.js';
 
 // A Cluster needs several seconds to agree on its nodes.
@@ -27,13 +26,13 @@ interface PageCode {
   readonly openShards: (shards: orchd.StorageSettings[], options?: orchd.CreateQueueOptions) => Promise<Shards>;
 }
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/storages/splitting.md'), 'utf8');
+const PAGES = ['storages/splitting.md', 'internals/cluster-slots.md'].map((name) => new Guide(name).text).join('');
 const IMPORTS: Record<string, unknown> = { orchd, 'node:crypto': crypto };
 /** A slow machine must not turn a move into an outage, or let a lease expire. */
 const PATIENCE_MS = 120_000;
 
 const blocks = (language: string): string[] =>
-  Array.from(PAGE.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms')), ([, code]) => code!);
+  Array.from(PAGES.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms')), ([, code]) => code!);
 
 function pageCode(): PageCode {
   const exported = {};
