@@ -26,6 +26,7 @@ const programs = {
     for (const i of [1, 2]) await Promise.race([ctx.waitForSignal('review ' + i, { signal: 'ok' }), ctx.sleep('revise ' + i, HOUR)]);
   },
   decide: (ctx) => ctx.race([ctx.waitForSignal('yes'), ctx.waitForSignal('no')]),
+  quote: (ctx) => ctx.race([ctx.step('ask', fail, { backoff: { delayMs: 9 * HOUR } }), ctx.waitForSignal('manual', { timeoutMs: HOUR })]),
   order: (ctx) => ctx.step('ship', fail).catch((error) => ctx.step('refund', () => null).then(() => Promise.reject(error))),
 };
 export const handle = (job, ctx) => programs[job.payload](ctx);`;
@@ -191,6 +192,21 @@ describeWith([CHROMIUM], 'a job with concurrent waits', () => {
     const { code, text } = await cli('run', await start('review', 'deadline'), await start('decide', 'no'));
     expect([code, text]).toEqual([1, expect.stringContaining('With --stop-waiting: The sleep "deadline" finishes now.')]);
     expect(text).toContain('waits for a signal. A wait for a signal without a timeout continues');
+  });
+
+  it('shows a backoff next to a wait as a retry, which "run now" starts without stopping the wait', async () => {
+    const id = await start('quote', 'ask');
+    const failed = (attempt: number) =>
+      eventually(`attempt ${attempt} has failed`, async () => (await entry(id, 'ask')).attempt === attempt);
+    expect(await jobs.get(id)).toMatchObject({ waits_for: 'signal', retrying: { step: 'ask' }, waiting: { reason: 'retry' } });
+    expect((await cli('run', id)).code).toBe(0);
+    await failed(2);
+    const { page, complaints } = await panel(id);
+    await row(page, 'ask').getByText('Run now').click();
+    await failed(3);
+    await row(page, 'manual').getByText('Stop waiting…').click();
+    await page.click('dialog >> text="Stop waiting"');
+    expect([(await jobs.reached(id, 'done')).result, complaints]).toEqual([{ name: 'manual', timedOut: true }, []]);
   });
 
   it('shows a final failure once, with its remedy and a repair that runs the step again', async () => {

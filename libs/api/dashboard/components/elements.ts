@@ -4,7 +4,7 @@ import { html as litHtml, nothing, render, type TemplateResult } from 'lit-html'
 import { keyed } from 'lit-html/directives/keyed.js';
 import { mayOperate } from '../data/api.js';
 import { dateTime, fromNow } from './format.js';
-import { STATES, WAIT_LABELS, type State } from './states.js';
+import { awaitedBy, STATES, WAIT_LABELS, type State } from './states.js';
 
 export { nothing, render, type TemplateResult };
 
@@ -35,7 +35,8 @@ export function stateMark(state: State, text: Content = STATES[state].label): Te
 
 /** Like `stateMark`, but it shows whether a job is cleaning up, or waits for a slot, its children or a signal. */
 export function jobMark(job: ListedJobDto, wrap: (label: string) => Content = (label) => label): TemplateResult {
-  const { state, waits_for: waitsFor } = job;
+  const { state } = job;
+  const waitsFor = awaitedBy(job);
   if (isCleaningUp(job)) return mark('waiting', wrap('Cleaning up'));
   return waitsFor === undefined ? stateMark(state, wrap(STATES[state].label)) : mark('waiting', wrap(WAIT_LABELS[waitsFor]));
 }

@@ -41,10 +41,15 @@ export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   cancelled: ['retry', 'delete'],
 };
 
+/** Returns what a job waits for other than a time. The next attempt of a step counts for more than the waits next to it. */
+export function awaitedBy({ waits_for: waitsFor, retrying }: Pick<ListedJobDto, 'waits_for' | 'retrying'>): ListedJobDto['waits_for'] {
+  return retrying && waitsFor !== 'group' ? undefined : waitsFor;
+}
+
 /** "Run now" would do nothing for a job that waits for a slot. A parent's wait is only stopped from its own panel. */
-export function verbsOf(job: Pick<ListedJobDto, 'state' | 'waits_for' | 'emptied' | 'clean_up'>): readonly Verb[] {
+export function verbsOf(job: Pick<ListedJobDto, 'state' | 'waits_for' | 'retrying' | 'emptied' | 'clean_up'>): readonly Verb[] {
   if (job.emptied || (job.state === 'cancelled' && job.clean_up)) return ['delete'];
-  const verbs = job.waits_for === undefined ? VERBS[job.state] : (['cancel'] as const);
+  const verbs = awaitedBy(job) === undefined ? VERBS[job.state] : (['cancel'] as const);
   return verbs.map((verb) => (verb === 'cancel' && isCleaningUp(job) ? 'force' : verb));
 }
 
@@ -71,7 +76,7 @@ export function shownCount(counts: StatsDto | QueueDto, state: State): number | 
 /** Returns when the job entered its state or, for a delayed job, when it will run. */
 export function stateTimestamp(job: ListedJobDto, now: number): number {
   // The run_at of such a job is a deadline or its next poll.
-  if (job.waits_for === 'children' || job.waits_for === 'signal') return job.started_at ?? job.created_at;
+  if (awaitedBy(job) === 'children' || awaitedBy(job) === 'signal') return job.started_at ?? job.created_at;
   if (job.state === 'delayed') return job.run_at;
   // After "run now", a ready job's run_at can still be in the future.
   if (job.state === 'ready') return Math.min(job.run_at, now);

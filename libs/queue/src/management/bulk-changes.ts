@@ -13,7 +13,7 @@ export interface BulkHost {
   /** Whether there is any `cancelled` listener, whichever jobs it selects. */
   hasCancelledListener(): boolean;
   /** Promotes a job, after ending its wait, or renewing it if it would expire. */
-  runNow(job: JobRecord): Promise<unknown>;
+  runNow(job: JobRecord, stopWaiting?: boolean): Promise<unknown>;
   /** Throws `draining` if this process accepts no more jobs. */
   assertAccepting(): void;
 }
@@ -62,13 +62,13 @@ export const retryAll: Changer = async (jobs, { host, states }) => {
 export const deleteAll: Changer = (jobs, { host, states }) =>
   changeTogether(host, jobs, { method: 'deleteJob', states }, (run) => host.cancelledRuns.removeUnlessStarted(run));
 
-export const runAll: Changer = async (jobs, { host }) => {
+export const runAll: Changer = async (jobs, { host, stopWaiting }) => {
   const now = await host.storage.wallTime();
   // Only a job that has been released can be in a wait, and only one that is due can expire.
   const needsOwnCall = ({ releases, runAt }: JobRecord): boolean => releases > 0 || runAt <= now;
   return aloneOrTogether(
     jobs,
-    (job) => needsOwnCall(job) && host.runNow(job),
+    (job) => needsOwnCall(job) && host.runNow(job, stopWaiting),
     (others) => changeTogether(host, others, { method: 'promote' }, (run) => host.cancelledRuns.add(run)),
   );
 };

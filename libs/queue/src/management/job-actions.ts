@@ -33,7 +33,7 @@ export class JobActions {
 
   constructor(private readonly parts: ActionParts) {
     const { events, edits } = parts;
-    this.#bulk = { ...parts, hasCancelledListener: () => events.hasListeners(['cancelled']), runNow: (job) => edits.runListed(job) };
+    this.#bulk = { ...parts, hasCancelledListener: () => events.hasListeners(['cancelled']), runNow: edits.runListed.bind(edits) };
   }
 
   async cancel(id: string, options?: CancelJobOptions): Promise<Job> {
