@@ -78,7 +78,7 @@ it('reports each mistake in one short type error, and accepts definitions next t
     `await queue.enqueue(mail.request({ to: 'ada' }, { delay: 5 }));`,
     `mail.handler(async ({ payload }) => payload.to);`,
     `mail.handler(({ payload }) => payload.too);`,
-    `mail.handler(async (job, ctx) => (await ctx.step('now', () => new Date())).getTime());`,
+    `mail.handler(async (job, ctx) => (await ctx.step('home', () => new URL('a:'))).hostname);`,
     `mail.handler(async (job, ctx) => (await ctx.children('all', [mail.request({ to: 'ada' })]).results())[0].length);`,
     `defineJob('other', { attempts: 3 });`,
     `await createQueue({ handlers: [mail] });`,
