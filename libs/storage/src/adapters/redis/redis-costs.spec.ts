@@ -1,4 +1,5 @@
 import type { ListQuery, NewJob, StorageAdapter } from '../../contract/index.js';
+import { CHAIN_SHAPES, JobChain } from '../../engine/job-chain.fixture.js';
 import { claimBehindDueJobs } from '../../long-poll/due-jobs.fixture.js';
 import { ManualClock } from '../../testing/index.js';
 import { add, eventually, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
@@ -36,6 +37,17 @@ describeRedis('the work that calls cause in Redis', () => {
     ]);
     expect(await commands()).toBeLessThan(200);
     expect((await adapter.backlog()).map(({ ready }) => ready)).toEqual([600, 1, 500, 9]);
+  });
+
+  it.each(CHAIN_SHAPES)('does not grow with the depth of a chain, for children %s', async (_, shape) => {
+    const readsAt = async (depth: number): Promise<number> => {
+      const chain = await JobChain.start(adapter, shape, depth);
+      await reset();
+      await chain.grow(20);
+      return (await stat('cmdstat_hgetall:calls=')) + (await stat('cmdstat_get:calls='));
+    };
+    const shallow = await readsAt(40);
+    expect(await readsAt(400)).toBeLessThan(1.1 * shallow);
   });
 
   it('does not include the jobs of other queues when a short queue is listed', async () => {

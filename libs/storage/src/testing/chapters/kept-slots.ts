@@ -1,4 +1,5 @@
 import type { JobRecord } from '../../contract/index.js';
+import { LONG_SEARCH } from '../../engine/ancestor-search.js';
 import { MAX_LEADING_STARTS } from '../../engine/ranks.js';
 import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
 import assert from '../assert.js';
@@ -20,6 +21,29 @@ import {
 const ONLY = ['keptSlots', 'signals', 'children', 'groupHolds', 'promotes', 'edits'] as const;
 const ONE = { group: { key: 'acme', limit: 1, keepSlot: true } };
 const TWO = { group: { key: 'acme', limit: 2, keepSlot: true } };
+const MIDDLE = { group: { ...TWO.group, key: 'middle' } };
+
+/** Adds `length` generations below a running job, and returns the last one, which is running. Each also has a child in another group. */
+async function descend(bench: Workbench, from: JobRecord, length: number): Promise<JobRecord> {
+  let last = from;
+  for (let depth = 0; depth < length; depth++) {
+    const part = bench.newJob({ parent: last.id, group: { key: 'other', limit: 1 }, delayMs: HOUR_MS });
+    await bench.adapter.enqueue([part, bench.newJob({ id: `${from.id}.${depth}`, parent: last.id })], { lease: last });
+    last = await bench.take();
+  }
+  return last;
+}
+
+/** Returns the last job of a chain in which `top` and `middle` keep slots in two groups, far from each other and from that job. */
+async function startLongChain(bench: Workbench): Promise<JobRecord> {
+  await bench.add({ ...TWO, id: 'top' });
+  await addChildren(bench, await descend(bench, await bench.take(), LONG_SEARCH), ['middle'], MIDDLE);
+  return descend(bench, await bench.take(), LONG_SEARCH + 1);
+}
+
+async function marks(bench: Workbench): Promise<Record<string, true | undefined>> {
+  return { top: (await bench.get('top')).lendsSlot, middle: (await bench.get('middle')).lendsSlot };
+}
 
 const WAITS: Readonly<Record<string, (bench: Workbench, job: JobRecord) => Promise<unknown>>> = {
   'a sleep': (bench, job) => bench.adapter.release(job, { inMs: HOUR_MS }),
@@ -136,6 +160,30 @@ export const keptSlots: KitChapter = {
         await bench.adapter.enqueue([parent, middle, bench.newJob({ ...ONE, id: 'bottom', parent: 'middle' })]);
         assert.equal((await bench.get('top')).lendsSlot, true);
         assert.deepEqual(await drain(bench), ['bottom', 'middle', 'top']);
+      },
+    },
+    {
+      title: 'marks distant ancestors, each only for a descendant in its own group',
+      only: ONLY,
+      async run(bench) {
+        const last = await startLongChain(bench);
+        assert.deepEqual(await marks(bench), { top: undefined, middle: undefined });
+        await addChildren(bench, last, ['a'], MIDDLE);
+        assert.deepEqual(await marks(bench), { top: undefined, middle: true });
+        await addChildren(bench, last, ['b'], TWO);
+        assert.deepEqual(await marks(bench), { top: true, middle: true });
+      },
+    },
+    {
+      title: 'marks no job above a deleted ancestor',
+      only: ONLY,
+      async run(bench) {
+        const last = await startLongChain(bench);
+        await bench.adapter.ack(await bench.get('top.1'));
+        await bench.adapter.deleteJob('top.1');
+        await addChildren(bench, last, ['a'], TWO);
+        await addChildren(bench, last, ['b'], MIDDLE);
+        assert.deepEqual(await marks(bench), { top: undefined, middle: true });
       },
     },
     {
