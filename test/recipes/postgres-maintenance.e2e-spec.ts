@@ -62,7 +62,7 @@ describePostgres('the maintenance of the job table', () => {
     await server.do(`${RESET}, SET (autovacuum_vacuum_scale_factor = 0.3)`);
     await tune();
     expect(await settings()).toEqual([...UNTUNED, 'autovacuum_vacuum_scale_factor=0.3', 'vacuum_index_cleanup=on']);
-    expect(await server.do('SELECT * FROM orchd.format')).toEqual([{ version: 1, schema_version: 4 }]);
+    expect(await server.do('SELECT * FROM orchd.format')).toEqual([{ version: 1, schema_version: 5 }]);
   });
 
   it('keeps a lower scale factor of the server', async () => {

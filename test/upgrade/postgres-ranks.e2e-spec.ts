@@ -73,7 +73,7 @@ describeWith([HISTORY], `version ${LAST_RELEASE} and ranks`, () => {
       const upgraded = await stored();
       await open('old');
       expect(await stored()).toEqual(upgraded);
-      expect(upgraded[0]).toMatchObject({ version: 1, schema_version: 4 });
+      expect(upgraded[0]).toMatchObject({ version: 1, schema_version: 5 });
     });
 
     it('delivers the ranked jobs first', async () => {
@@ -87,6 +87,27 @@ describeWith([HISTORY], `version ${LAST_RELEASE} and ranks`, () => {
       await upgraded.overrideGroup('default', 'acme', { limit: 1 });
       await upgraded.enqueue(['kept', 'next'].map((id) => ({ ...JOB, id, group: { key: 'acme', limit: 2, keepSlot: true } })));
       expect(await (await open('old')).claim(CLAIM)).toMatchObject([{ id: 'kept', group: { keepSlot: true } }]);
+    });
+
+    it('stores a job with keepSlot in a transaction, and ranks its children, on the upgraded schema', async () => {
+      const old = await open('old');
+      await open('new');
+      await addWorkflows(old);
+      const transaction = await begin();
+      await old.enqueue([{ ...JOB, id: 'kept', group: { key: 'acme', limit: 1, keepSlot: true } }], { transaction });
+      await transaction.query('COMMIT');
+      expect(await claimIds(old)).toEqual(['signalled', 'child', 'committed', 'ordinary', 'kept']);
+    });
+
+    it('continues a wait for other jobs after a rollback', async () => {
+      const upgraded = await open('new');
+      await upgraded.enqueue(['waiting', 'next'].map((id) => ({ ...JOB, id, group: { key: 'acme', limit: 1 } })));
+      await upgraded.release((await upgraded.claim(CLAIM))[0]!, { inMs: 3_600_000, forOthers: true });
+      const old = await open('old');
+      await old.ack((await old.claim(CLAIM))[0]!);
+      await old.promote('waiting');
+      await old.release((await old.claim(CLAIM))[0]!, { forChildren: true });
+      expect(await claimIds(upgraded)).toEqual(['waiting']);
     });
 
     it('runs each part of a workflow once during a rolling deploy and a rollback', async () => {

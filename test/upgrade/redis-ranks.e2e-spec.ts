@@ -43,6 +43,17 @@ describeWith([HISTORY, REDIS], `version ${LAST_RELEASE} on Redis`, () => {
     return storage;
   }
 
+  it('continues a wait for other jobs after a rollback', async () => {
+    const [old, upgraded] = [await open('old'), await open('new')];
+    const job = { queue: 'default', type: 'noop', payload: '{}', group: { key: 'acme', limit: 1 } };
+    await upgraded.enqueue(['waiting', 'next'].map((id) => ({ ...job, id })));
+    await upgraded.release((await claim(upgraded))[0]!, { inMs: 3_600_000, forOthers: true });
+    await old.ack((await claim(old))[0]!);
+    await old.promote('waiting');
+    await upgraded.release((await claim(old))[0]!, { forChildren: true });
+    expect(idsOf(await claim(old))).toEqual(['waiting']);
+  });
+
   it('finishes every workflow once in a mixed fleet, and after a rollback', async () => {
     const runs: { name: string; version: Version }[] = [];
     async function start(version: Version): Promise<Queue> {

@@ -22,6 +22,16 @@ describePlaces('Moving workflows in progress', (places) => {
     return from;
   }
 
+  it.each(KINDS)('wakes a job that waits for other jobs on %s early, because the move makes that a wait for children', async (kind) => {
+    const [from, to] = [places.empty(kind), places.empty(kind)];
+    await places.use(from, async (storage) => {
+      await storage.enqueue([{ ...JOB, id: 'waiting', group: { key: 'acme', limit: 1 } }]);
+      await storage.release((await storage.claim(CLAIM))[0]!, { inMs: HOUR_MS, forOthers: true });
+    });
+    await migrate({ from, to });
+    expect(await places.use(to, claimIds)).toEqual(['waiting']);
+  });
+
   it.each(KINDS)("gives no other job a waiting parent's slot on %s, even if the move is interrupted", async (kind) => {
     const [from, to] = [await withWaitingParent(places.empty(kind)), places.empty(kind)];
     const interrupt = (): never => {

@@ -36,6 +36,15 @@ export async function takeNext(bench: Workbench, id: string): Promise<JobRecord>
   return job;
 }
 
+/** Runs each of these jobs but the last, and lets it enqueue the next one as its child. */
+export async function continueAsChildren(bench: Workbench, ids: readonly string[], fields: Partial<NewJob>): Promise<void> {
+  for (const [i, childId] of ids.slice(1).entries()) {
+    const parent = await takeNext(bench, ids[i]!);
+    await addChildren(bench, parent, [childId], fields);
+    await bench.adapter.ack(parent);
+  }
+}
+
 /** Claims and finishes the jobs of the default queue one at a time until none is ready, and returns their ids. */
 export async function drain(bench: Workbench): Promise<string[]> {
   const ids: string[] = [];

@@ -56,6 +56,17 @@ describe('composed jobs in the write-ahead log', () => {
     expect(await (await fixture.reopen()).get('top')).toMatchObject({ lendsSlot: true });
   });
 
+  it('keep waiting for other jobs after a compaction has copied the job', async () => {
+    const { adapter } = fixture;
+    await adapter.enqueue(['waiting', 'busy'].map((id) => ({ ...JOB, id })));
+    const [waiting, busy] = await adapter.claim({ ...CLAIM, limit: 2 });
+    await adapter.release(waiting!, { inMs: 3_600_000, forOthers: true });
+    for (let round = 0; round < 100; round++) await adapter.save(busy!, 'cursor', `${round} `.repeat(600));
+    await settled(200);
+    expect(adapter.health().figures.segments).toBeLessThan(5);
+    expect(await (await fixture.reopen()).get('waiting')).toMatchObject({ waitsFor: 'children' });
+  });
+
   it('keep the log small while a step and a payload are overwritten, and leave nothing live once they are deleted', async () => {
     const { adapter } = fixture;
     await adapter.enqueue([{ ...JOB, id: 'a' }]);

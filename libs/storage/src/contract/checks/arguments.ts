@@ -239,7 +239,8 @@ export function tooManySchedules(limit: number = LIMITS.schedules): InvalidArgum
 }
 
 /** Returns how long the released job is delayed, or the timeout of its wait. */
-export function checkRelease(capabilities: StorageCapabilities, { inMs, forChildren, forSignal, holdGroup }: ReleaseOptions): number {
+export function checkRelease(capabilities: StorageCapabilities, options: ReleaseOptions): number {
+  const { inMs, forChildren, forOthers, forSignal, holdGroup } = options;
   if (checkFlag('forChildren', forChildren)) requireCapability(capabilities, 'children', 'forChildren');
   if (checkFlag('holdGroup', holdGroup)) requireCapability(capabilities, 'groupHolds', 'holdGroup');
   if (forSignal !== undefined) {
@@ -248,5 +249,8 @@ export function checkRelease(capabilities: StorageCapabilities, { inMs, forChild
   }
   const isWait = forChildren === true || forSignal !== undefined;
   if (isWait && holdGroup) throw new InvalidArgumentError('holdGroup', 'cannot be combined with forChildren or forSignal');
+  if (checkFlag('forOthers', forOthers) && (isWait || holdGroup)) {
+    throw new InvalidArgumentError('forOthers', 'cannot be combined with forChildren, forSignal or holdGroup');
+  }
   return checkDuration('inMs', inMs ?? (isWait ? LIMITS.durationMs : 0));
 }

@@ -63,6 +63,7 @@ import { twoClients } from './two-clients.js';
 import { types } from './types.js';
 import { unique } from './unique.js';
 import { cleanUpWalk, composedWalk, heldWalk, managedWalk, walk } from './walk.js';
+import { waitsForOthers } from './waits-for-others.js';
 
 /** The chapters of the kit, in the order in which an adapter is usually written. */
 export const chapters: readonly KitChapter[] = [
@@ -130,6 +131,7 @@ export const chapters: readonly KitChapter[] = [
   broadcasts,
   ranks,
   keptSlots,
+  waitsForOthers,
   groupOverrides,
   managedWalk,
   heldWalk,

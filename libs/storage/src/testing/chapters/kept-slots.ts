@@ -11,6 +11,7 @@ import {
   addEach,
   awaitChildren,
   awaitSignal,
+  continueAsChildren,
   drain,
   HOUR_MS,
   restartIfPersistent,
@@ -49,6 +50,7 @@ const WAITS: Readonly<Record<string, (bench: Workbench, job: JobRecord) => Promi
   'a sleep': (bench, job) => bench.adapter.release(job, { inMs: HOUR_MS }),
   'a backoff': (bench, job) => bench.fail(job, HOUR_MS),
   'a wait for a signal': awaitSignal,
+  'a wait for others without descendants': (bench, job) => bench.awaitOthers(job, HOUR_MS),
   async 'a wait for children in another group'(bench, job) {
     await addChildren(bench, job, [`${job.id}-child`], { ...TWO, queue: 'children' });
     await awaitChildren(bench, job);
@@ -135,6 +137,30 @@ export const keptSlots: KitChapter = {
         await restartIfPersistent(bench);
         assert.deepEqual([(await bench.get('parent')).lendsSlot, (await bench.get('a')).lendsSlot], [true, undefined]);
         assert.deepEqual(await drain(bench), ['a', 'b', 'parent', 'next']);
+      },
+    },
+    {
+      title: 'lets descendants at any depth go before new jobs',
+      only: ONLY,
+      async run(bench) {
+        await addEach(bench, ['root', 'next'], ONE);
+        await continueAsChildren(bench, ['root', 'child', 'grandchild', 'deeper'], ONE);
+        assert.deepEqual(await drain(bench), ['deeper', 'next']);
+      },
+    },
+    {
+      title: 'has no rank before its first start, so that it cannot take a slot that is lent',
+      only: ONLY,
+      async run(bench) {
+        await bench.add({ ...ONE, id: 'started' });
+        const started = await bench.take();
+        const preparation = bench.newJob({ parent: 'woken', queue: 'children' });
+        await bench.adapter.enqueue([bench.newJob({ ...ONE, id: 'woken', forChildren: true }), preparation]);
+        await bench.adapter.ack(await bench.take('children'));
+        await addChildren(bench, started, ['child'], ONE);
+        await awaitChildren(bench, started);
+        await restartIfPersistent(bench);
+        assert.deepEqual(await drain(bench), ['child', 'started', 'woken']);
       },
     },
     {

@@ -8,6 +8,7 @@ import {
   addEach,
   awaitChildren,
   awaitSignal,
+  continueAsChildren,
   drain,
   HOUR_MS,
   restartIfPersistent,
@@ -77,6 +78,34 @@ const inEachLine = Object.entries(LINES).flatMap(([line, prepare]): KitCase[] =>
       await bench.adapter.ack(document);
       await restartIfPersistent(bench);
       assert.deepEqual(await drain(bench), ['two', 'one', 'z-page', 'y-page', 'y-document', 'x-document', 'import', 'new']);
+    },
+  },
+  {
+    title: `gives no rank in ${line} to a descendant below a grandchild, also across a restart`,
+    only: ONLY,
+    async run(bench) {
+      const fields = await prepare(bench);
+      await addEach(bench, ['root', 'new'], fields);
+      await continueAsChildren(bench, ['root', 'child', 'grandchild', 'deeper'], fields);
+      await restartIfPersistent(bench);
+      assert.deepEqual(await drain(bench), ['new', 'deeper']);
+    },
+  },
+  {
+    title: `gives no rank in ${line} to a child whose grandparent has been deleted, even if another job has its id`,
+    only: ONLY,
+    async run(bench) {
+      const fields = await prepare(bench);
+      await addEach(bench, ['root', 'new'], fields);
+      await continueAsChildren(bench, ['root', 'child'], fields);
+      const child = await takeNext(bench, 'child');
+      await bench.adapter.deleteJob('root');
+      await addChildren(bench, child, ['first'], fields);
+      await bench.advance(5);
+      await bench.add({ id: 'root', queue: 'other' });
+      await addChildren(bench, child, ['second'], fields);
+      await bench.adapter.ack(child);
+      assert.deepEqual(await drain(bench), ['new', 'first', 'second']);
     },
   },
   {

@@ -116,11 +116,12 @@ function releaseCall(walk: Walk, lease: Lease): CallParts {
 
 function waitCall(walk: Walk, lease: Lease): CallParts {
   const inMs = anyDelay(walk) || LIMITS.durationMs;
+  const waitsFor = walk.bench.capabilities.keptSlots && walk.random.chance(0.25) ? 'others' : 'children';
   return {
-    line: String(inMs),
+    line: `${inMs} for ${waitsFor}`,
     durable: false,
-    send: (adapter) => adapter.release(lease, { inMs, forChildren: true }),
-    predict: (model) => model.release(lease, inMs, true),
+    send: (adapter) => (waitsFor === 'others' ? walk.bench.awaitOthers(lease, inMs) : adapter.release(lease, { inMs, forChildren: true })),
+    predict: (model) => model.release(lease, inMs, waitsFor),
   };
 }
 

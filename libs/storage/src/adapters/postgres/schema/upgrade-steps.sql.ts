@@ -44,12 +44,15 @@ const START_UPGRADE_TO_2 = [
 const START_UPGRADE_TO_3 = [VERSION_3_TABLES, copyPrivileges(TABLES_OF_3)].join('\n');
 export const START_UPGRADE_TO_4 = [VERSION_4_OBJECTS, copyPrivileges(OBJECTS_OF_4)].join('\n');
 
-/** It also replaces the additions that the schema has. The missing ones are created afterwards. */
+/** An upgrade replaces the additions that the schema has. The missing ones are created afterwards. */
+const REPLACE_FUNCTIONS = `${CURRENT_FUNCTIONS}
+IF to_regproc('orchd.insert_jobs') IS NOT NULL THEN ${INSERT_FUNCTION.sql}; END IF;`;
+
+const UPGRADE_FROM_4 = [keepingDefiners(REPLACE_FUNCTIONS), setVersion(5)].join(';\n');
 export const FINISH_UPGRADE_FROM_3 = [
-  keepingDefiners(`${CURRENT_FUNCTIONS}
-IF to_regproc('orchd.insert_jobs') IS NOT NULL THEN ${INSERT_FUNCTION.sql}; END IF;${REPLACE_ENQUEUE}`),
+  keepingDefiners(REPLACE_FUNCTIONS + REPLACE_ENQUEUE),
   copyPrivileges(FUNCTIONS_OF_4),
-  setVersion(4),
+  setVersion(5),
 ].join(';\n');
 const FINISH_UPGRADE_FROM_2 = [STATE_CHANGE_TRIGGER, FINISH_UPGRADE_FROM_3, copyPrivileges(FUNCTIONS_OF_3)].join(';\n');
 
@@ -68,4 +71,5 @@ export const LAST_STEPS: readonly UpgradeStep[] = [
   { isNeeded: isBelow(2), tables: 'orchd.job', sql: SET_VERSION_2 },
   { isNeeded: isBelow(3), tables: 'orchd.job', sql: FINISH_UPGRADE_FROM_2 },
   { isNeeded: isBelow(4), tables: 'orchd.format', sql: FINISH_UPGRADE_FROM_3 },
+  { isNeeded: isBelow(5), tables: 'orchd.format', sql: UPGRADE_FROM_4 },
 ];
