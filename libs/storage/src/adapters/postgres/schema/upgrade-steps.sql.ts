@@ -48,7 +48,7 @@ export const START_UPGRADE_TO_4 = [VERSION_4_OBJECTS, copyPrivileges(OBJECTS_OF_
 const REPLACE_FUNCTIONS = `${CURRENT_FUNCTIONS}
 IF to_regproc('orchd.insert_jobs') IS NOT NULL THEN ${INSERT_FUNCTION.sql}; END IF;`;
 
-const UPGRADE_FROM_4 = [keepingDefiners(REPLACE_FUNCTIONS), setVersion(5)].join(';\n');
+export const UPGRADE_FROM_4 = [keepingDefiners(REPLACE_FUNCTIONS), setVersion(5)].join(';\n');
 export const FINISH_UPGRADE_FROM_3 = [
   keepingDefiners(REPLACE_FUNCTIONS + REPLACE_ENQUEUE),
   copyPrivileges(FUNCTIONS_OF_4),
