@@ -1,6 +1,7 @@
 // What ranks and kept slots need on PostgreSQL in addition to the conformance kit.
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
+import { CHAIN_SHAPES, JobChain } from '../../../engine/job-chain.fixture.js';
 import { CLEAN_UP_VALUE } from '../../../engine/saved-values.js';
 import { ManualClock } from '../../../testing/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
@@ -117,6 +118,23 @@ describePostgres('workflows on PostgreSQL', () => {
       await transaction.query('COMMIT');
       await adapter.release(middle!, { forChildren: true });
       expect(await claimIds()).toEqual(['leaf']);
+    });
+
+    it.each(CHAIN_SHAPES)('is found with as many lookups at any depth, for children %s', async (_, shape) => {
+      const lookups = async (): Promise<number> => {
+        const statistics = `SELECT sum(idx_scan + seq_scan)::int AS scans FROM pg_stat_xact_user_tables WHERE schemaname = '${schema}'`;
+        return (await transaction.query<{ scans: number }>(statistics)).rows[0]!.scans;
+      };
+      const lookupsAt = async (depth: number): Promise<number> => {
+        const chain = await JobChain.start(adapter, shape, depth);
+        await chain.grow(10);
+        const before = await lookups();
+        await chain.addChildren(transaction);
+        return (await lookups()) - before;
+      };
+      const shallow = await lookupsAt(40);
+      expect(shallow).toBeGreaterThan(0);
+      expect(await lookupsAt(400)).toBe(shallow);
     });
 
     it('is not given to a new workflow while its lender has yet to be woken', async () => {

@@ -8,15 +8,47 @@ CREATE FUNCTION golden.borrow_slot(parent_id text, of_queue text, of_key text) R
     LANGUAGE plpgsql
     AS $$
 DECLARE
+  own_group text := of_queue || ' ' || of_key;
   above record;
+  has_lenders boolean := false;
+  path text[] := '{}';
+  unlent int[] := '{}'; -- For each job of the path, the group in which it may yet lend its slot.
+  stored int[];
+  summary int[] := '{}';
 BEGIN
-  SELECT id, created_at, parent, parent_created_at, queue, grp, grp_keep INTO above FROM golden.job WHERE id = parent_id;
-  WHILE FOUND AND (above.queue, above.grp) IS DISTINCT FROM (of_queue, of_key) LOOP
-    SELECT id, created_at, parent, parent_created_at, queue, grp, grp_keep INTO above FROM golden.job
+  SELECT id, created_at, parent, parent_created_at, grp_keep, queue || ' ' || grp AS group_name INTO above FROM golden.job WHERE id = parent_id;
+  WHILE FOUND LOOP
+    IF cardinality(path) >= 8 THEN
+      SELECT text::int[] INTO stored FROM golden.record WHERE kind = 'unlent' AND name = above.id || ' ' || above.created_at;
+      IF hashtext(own_group) <> ALL (stored) THEN
+        summary := stored;
+        EXIT;
+      END IF;
+    END IF;
+    path := path || (above.id || ' ' || above.created_at);
+    unlent := unlent || CASE WHEN above.grp_keep AND above.group_name <> own_group THEN hashtext(above.group_name) END;
+    IF above.group_name = own_group THEN
+      IF above.grp_keep THEN
+        INSERT INTO golden.hint VALUES ('lend', above.created_at, above.id);
+        has_lenders := true;
+      END IF;
+      EXIT WHEN cardinality(path) < 16; -- The enqueue of this ancestor has covered the jobs above it.
+    END IF;
+    SELECT id, created_at, parent, parent_created_at, grp_keep, queue || ' ' || grp AS group_name INTO above FROM golden.job
     WHERE id = above.parent AND created_at = above.parent_created_at;
   END LOOP;
-  IF above.grp_keep THEN INSERT INTO golden.hint VALUES ('lend', above.created_at, above.id); END IF;
-  RETURN above.grp_keep;
+
+  -- Summaries are only a cache, so writing them must neither wait for another writer nor cause a serialization failure.
+  IF cardinality(path) < 16 OR current_setting('transaction_isolation') <> 'read committed' THEN RETURN has_lenders; END IF;
+  IF NOT pg_try_advisory_xact_lock(hashtextextended('golden.unlent', 0)) THEN RETURN has_lenders; END IF;
+  FOR distance IN REVERSE cardinality(path)..8 LOOP
+    IF unlent[distance] IS NOT NULL AND unlent[distance] <> ALL (summary) THEN summary := summary || unlent[distance]; END IF;
+    EXIT WHEN cardinality(summary) > 100;
+    CONTINUE WHEN distance % 8 <> 0 OR distance + 8 > cardinality(path);
+    INSERT INTO golden.record SELECT 'unlent', path[distance], summary::text, now, now + 86400000 FROM (SELECT (date_part('epoch', clock_timestamp()) * 1000)::bigint AS now) AS clock
+    ON CONFLICT (kind, name) DO UPDATE SET text = excluded.text, written_at = excluded.written_at, expires_at = excluded.expires_at;
+  END LOOP;
+  RETURN has_lenders;
 END $$;
 
 CREATE FUNCTION golden.check_job(of_id text, of_created_at bigint, OUT is_done boolean, OUT changed_queue text, OUT deleted integer) RETURNS record

@@ -1,3 +1,5 @@
+import { LONG_SEARCH, MAX_SUMMARY_GROUPS, SUMMARY_STRIDE, SUMMARY_TTL_MS } from '../../../engine/ancestor-search.js';
+import { NOW } from '../connection/statement.sql.js';
 import { pastStarts } from './ranks.sql.js';
 
 /*
@@ -48,20 +50,55 @@ export function inProgress(queue: string, key: string, status: KeptStatus): stri
   return `job.queue = ${queue} AND job.grp = ${key} AND ${hasKeptStatus('job', status)}`;
 }
 
+const ANCESTOR = `SELECT id, created_at, parent, parent_created_at, grp_keep, queue || ' ' || grp AS group_name INTO above FROM orchd.job`;
+
+/** ancestor-search.ts explains the summaries. They are shared records that list hashes of groups. A collision only makes a search longer. */
 const BORROW_SLOT = `
--- Writes a hint if the nearest job of this group at or above the job parent_id has yet to lend its slot. That job's own enqueue has covered
--- the jobs above it. Marking it here would lock it until the end of the application's transaction.
+-- Writes a hint for the jobs of this group at or above the job parent_id that have yet to lend their slots. Marking them here would lock
+-- them until the end of the application's transaction.
 CREATE OR REPLACE FUNCTION orchd.borrow_slot(parent_id text, of_queue text, of_key text) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
+  own_group text := of_queue || ' ' || of_key;
   above record;
+  has_lenders boolean := false;
+  path text[] := '{}';
+  unlent int[] := '{}'; -- For each job of the path, the group in which it may yet lend its slot.
+  stored int[];
+  summary int[] := '{}';
 BEGIN
-  SELECT id, created_at, parent, parent_created_at, queue, grp, grp_keep INTO above FROM orchd.job WHERE id = parent_id;
-  WHILE FOUND AND (above.queue, above.grp) IS DISTINCT FROM (of_queue, of_key) LOOP
-    SELECT id, created_at, parent, parent_created_at, queue, grp, grp_keep INTO above FROM orchd.job
+  ${ANCESTOR} WHERE id = parent_id;
+  WHILE FOUND LOOP
+    IF cardinality(path) >= ${SUMMARY_STRIDE} THEN
+      SELECT text::int[] INTO stored FROM orchd.record WHERE kind = 'unlent' AND name = above.id || ' ' || above.created_at;
+      IF hashtext(own_group) <> ALL (stored) THEN
+        summary := stored;
+        EXIT;
+      END IF;
+    END IF;
+    path := path || (above.id || ' ' || above.created_at);
+    unlent := unlent || CASE WHEN above.grp_keep AND above.group_name <> own_group THEN hashtext(above.group_name) END;
+    IF above.group_name = own_group THEN
+      IF above.grp_keep THEN
+        INSERT INTO orchd.hint VALUES ('lend', above.created_at, above.id);
+        has_lenders := true;
+      END IF;
+      EXIT WHEN cardinality(path) < ${LONG_SEARCH}; -- The enqueue of this ancestor has covered the jobs above it.
+    END IF;
+    ${ANCESTOR}
     WHERE id = above.parent AND created_at = above.parent_created_at;
   END LOOP;
-  IF above.grp_keep THEN INSERT INTO orchd.hint VALUES ('lend', above.created_at, above.id); END IF;
-  RETURN above.grp_keep;
+
+  -- Summaries are only a cache, so writing them must neither wait for another writer nor cause a serialization failure.
+  IF cardinality(path) < ${LONG_SEARCH} OR current_setting('transaction_isolation') <> 'read committed' THEN RETURN has_lenders; END IF;
+  IF NOT pg_try_advisory_xact_lock(hashtextextended('orchd.unlent', 0)) THEN RETURN has_lenders; END IF;
+  FOR distance IN REVERSE cardinality(path)..${SUMMARY_STRIDE} LOOP
+    IF unlent[distance] IS NOT NULL AND unlent[distance] <> ALL (summary) THEN summary := summary || unlent[distance]; END IF;
+    EXIT WHEN cardinality(summary) > ${MAX_SUMMARY_GROUPS};
+    CONTINUE WHEN distance % ${SUMMARY_STRIDE} <> 0 OR distance + ${SUMMARY_STRIDE} > cardinality(path);
+    INSERT INTO orchd.record SELECT 'unlent', path[distance], summary::text, now, now + ${SUMMARY_TTL_MS} FROM (SELECT ${NOW} AS now) AS clock
+    ON CONFLICT (kind, name) DO UPDATE SET text = excluded.text, written_at = excluded.written_at, expires_at = excluded.expires_at;
+  END LOOP;
+  RETURN has_lenders;
 END $$;`;
 
 const LEND_SLOT = `
