@@ -13,10 +13,11 @@ interface Doubt {
 /**
  * After a failure or a timeout, the handler may have given up a pending wait, and may be undoing the work of its branch. If that wait resolves
  * next to a step, its branch is held until no step runs. orchd cannot tell which branch makes a call, so it holds every call that is no direct
- * reaction to another outcome.
+ * reaction to another outcome. Each round lets one branch continue, because that one may undo the work of the next.
  */
 export class HeldBranches {
-  #doubt: Doubt | undefined;
+  /** Oldest first. A call belongs to the newest one. */
+  #doubts: Doubt[] = [];
   #isReacting = false;
 
   constructor(
@@ -27,39 +28,47 @@ export class HeldBranches {
 
   /** Call this before the handler receives the outcome of such a wait. */
   doubt(wait: Call): void {
-    this.#doubt ??= { wait, calls: [] };
+    this.#doubts.push({ wait, calls: [] });
     this.#isReacting = false;
   }
 
   /** Call this before the handler receives any other outcome. */
   trust(): void {
-    if (!this.#doubt || this.#isReacting) return;
+    if (!this.#doubt) return;
     this.#isReacting = true;
     void afterMicrotasks().then(() => (this.#isReacting = false));
   }
 
   /** A held call counts as made together with its wait, so it stays behind the reaction to a failure. */
   entered(call: Call): void {
-    if (!this.#doubt || this.#isReacting) return;
-    if (this.#doubt.calls.length === 0) warnOnce(this.port, 'held branch', heldWarning(call, this.#doubt.wait));
-    call.after = this.#doubt.wait.after;
-    this.#doubt.calls.push(call);
+    const doubt = this.#doubt;
+    if (!doubt) return;
+    if (doubt.calls.length === 0) warnOnce(this.port, 'held branch', heldWarning(call, doubt.wait));
+    call.after = doubt.wait.after;
+    doubt.calls.push(call);
   }
 
   /** If the calling code is held, this returns a promise that resolves when it can continue. */
   hold(): Promise<void> | undefined {
     const doubt = this.#doubt;
-    if (!doubt || this.#isReacting) return undefined;
-    return (doubt.resumed ??= this.pause({ call: doubt.wait, rank: 'held', ask: () => Promise.resolve(doubt.wait) }));
+    if (!doubt) return undefined;
+    const { wait } = doubt;
+    return (doubt.resumed ??= this.pause({ call: wait, rank: 'held', order: this.calls.made, ask: () => Promise.resolve(wait) }));
   }
 
   /** Call this when a round lets a branch continue. */
-  resumed({ rank }: Pause): void {
-    if (rank === 'held' || (rank === 'wait' && !this.#doubt?.resumed)) {
-      for (const call of this.#doubt?.calls ?? []) call.after = call.neededAfter = { ...this.calls.received };
-      this.#doubt = undefined;
-    }
+  resumed({ call: resumed, rank }: Pause): void {
+    const doubt = this.#doubts.find(({ wait }) => rank === 'held' && wait === resumed);
+    // The reaction to this timeout starts only now, so it also overtakes the waits that were called while it was held.
+    if (doubt?.wait.hasTimedOut) this.calls.received.setbacks++;
+    for (const call of doubt?.calls ?? []) call.after = call.neededAfter = { ...this.calls.received };
+    if (rank === 'held' || rank === 'wait') this.#doubts = this.#doubts.filter((each) => each !== doubt && each.resumed !== undefined);
     this.trust();
+  }
+
+  /** The doubt that holds the calling code. */
+  get #doubt(): Doubt | undefined {
+    return this.#isReacting ? undefined : this.#doubts.at(-1);
   }
 }
 

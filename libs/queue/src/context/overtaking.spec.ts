@@ -296,6 +296,69 @@ describe('a branch that a failure has given up', () => {
     expect([(await w.finish()).state, w.ran]).toEqual(['done', ['refund', 'mail']]);
   });
 
+  it.each<[string, Program]>([
+    ['failure', declined],
+    ['timeout', (ctx) => ctx.waitForSignal('checked', { timeoutMs: 0 }).then(() => Promise.reject(new Error('unchecked')))],
+  ])('does not ship during the refund if it reaches its wait only after the %s', async (_, check) => {
+    const reserves: Program = (ctx) =>
+      slow(ctx, 'reserve')
+        .then(() => signal(ctx, 'paid'))
+        .then(() => quick(ctx, 'ship'));
+    await w.start(order(check, reserves));
+    await during('reserve', SECOND);
+    await finish('reserve');
+    await during('refund', 'paid');
+    await finish('refund');
+    expect([(await w.finish()).state, w.ran]).toEqual(['done', ['reserve', 'refund', 'mail']]);
+  });
+
+  it('does not ship during the refund if it catches a later failure of its own, and then waits', async () => {
+    const insures: Program = (ctx) =>
+      ctx
+        .step('insure', () => turns(9).then(w.work('insure', 1)))
+        .catch(() => signal(ctx, 'paid'))
+        .then(() => quick(ctx, 'ship'));
+    await w.start(order(declined, insures));
+    await during('refund', 'paid');
+    await finish('refund');
+    expect([(await w.finish()).state, w.ran]).toEqual(['done', ['insure', 'refund', 'mail']]);
+  });
+
+  it.each<[string, Program]>([
+    ['is held behind it', ships],
+    [
+      'is held ahead of it, and waits again',
+      (ctx) =>
+        ctx
+          .sleep('cool-off', SECOND)
+          .then(() => signal(ctx, 'paid'))
+          .then(() => quick(ctx, 'ship')),
+    ],
+  ])('does not ship during the refund for a timeout that is held, if it %s', async (_, branch) => {
+    const timesOut: Program = (ctx) =>
+      Promise.all([
+        declined(ctx).catch(() => slow(ctx, 'fallback')),
+        ctx.waitForSignal('checked', { timeoutMs: 5 * SECOND }).then(() => Promise.reject(new Error('unchecked'))),
+      ]);
+    await w.start(order(timesOut, branch));
+    await during('fallback', 9 * SECOND);
+    await finish('fallback');
+    await during('refund', 'paid');
+    await finish('refund');
+    expect([(await w.finish()).state, w.ran]).toEqual(['done', ['fallback', 'refund', 'mail']]);
+  });
+
+  it('is not the code after a join that has caught the failure', async () => {
+    await w.start(async (ctx) => {
+      await Promise.allSettled([declined(ctx), slow(ctx, 'reserve')]);
+      await Promise.race([slow(ctx, 'send'), signal(ctx, 'stop')]);
+      await quick(ctx, 'record');
+    });
+    await finish('reserve');
+    await during('send', 'stop');
+    expect(w.ran).toEqual(['reserve', 'record']);
+  });
+
   it('continues at once if the handler awaits its wait again', async () => {
     await w.start(async (ctx) => {
       const stop = signal(ctx, 'stop');
