@@ -359,6 +359,25 @@ describe('a branch that a failure has given up', () => {
     expect(w.ran).toEqual(['reserve', 'record']);
   });
 
+  it.each([0, SECOND])('does not ship after a retry if it has caught a failure of its own %i ms before a child died', async (delayMs) => {
+    const packs: Program = (ctx) =>
+      declined(ctx)
+        .catch(() => ctx.children('pack', [{ type: 'packs', delayMs: 9 * SECOND }]))
+        .then(() => quick(ctx, 'ship'));
+    await w.start((ctx) =>
+      Promise.all([ctx.children('stock', [{ type: 'dies', delayMs }]).results(), packs(ctx)]).catch(async (error: unknown) => {
+        await slow(ctx, 'refund');
+        throw error;
+      }),
+    );
+    if (delayMs > 0) await w.settled().then(() => w.make(delayMs));
+    await during('refund', 9 * SECOND);
+    await finish('refund');
+    expect((await w.settled()).state).toBe('dead');
+    await w.f.queue.retry(w.id);
+    expect([(await w.finish()).state, w.ran]).toEqual(['dead', ['refund']]);
+  });
+
   it('continues at once if the handler awaits its wait again', async () => {
     await w.start(async (ctx) => {
       const stop = signal(ctx, 'stop');
