@@ -195,6 +195,21 @@ describe('next to a running step', () => {
     await expectWinner(winners, 'stop');
   });
 
+  it('a deadline wins in time next to a step that consists of short inner steps', async () => {
+    const winners = await race((ctx) => {
+      const pages = async (): Promise<void> => {
+        for (let page = 0; page < 9; page++) await slow(ctx, `page-${page}`);
+      };
+      return Promise.race([ctx.step('import', pages), nap(ctx, 'deadline', 3 * SECOND)]);
+    });
+    for (let page = 0; page < 9; page++) {
+      await finish(`page-${page}`);
+      w.f.clock.advance(SECOND / 2);
+      if (page === 7) expect(winners).toEqual(['deadline']);
+    }
+    await expectWinner(winners, 'deadline');
+  });
+
   it('the polls do not hide that the step hangs', async () => {
     await w.start((ctx) => Promise.race([slow(ctx, 'quote'), signal(ctx, 'stop')]), { heartbeatTimeoutMs: 3 * SECOND });
     for (let i = 0; i < 8; i++) await during('quote', 0);
