@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
+import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { BulkReport, Job, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
+import { byTier, describeWith, eventually, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { LATE_MS, MockProvider, type ProviderCall } from './mock-provider.js';
-import { Shop, type Recipe } from './shop.js';
+import { Shop, type Recipe, type Setup } from './shop.js';
 
 const ORDERS = Number(process.env.ORCHD_ORDERS ?? 72);
 const ORDERS_PER_DISRUPTION = 18;
@@ -26,19 +27,27 @@ const FATES: { broken?: ProviderCall['name'][]; cancelDuring?: ProviderCall['nam
   { broken: ['ship'], cancelDuring: 'refundIfCharged' },
   { broken: ['refundIfCharged'], cancelDuring: 'charge' },
 ];
-const fateOf = (order: string) => FATES[Number(order) % FATES.length]!;
+/** The signal `stop` is stored before the carrier answers, so shipping cannot win the race of these orders. */
+const isStopped = (order: string): boolean => Number(order) % 4 === 3;
 
-async function runShop(recipe: Recipe, settings: StorageSettings, random: SeededRandom): Promise<void> {
+async function runShop(setup: Omit<Setup, 'providerUrl'>, settings: StorageSettings, random: SeededRandom): Promise<void> {
+  const { recipe, handlerFile } = setup;
+  // Most fates decide an order before its race does, so only every third order of that recipe has one.
+  const fateOf = (order: string) => (recipe === 'race' && Number(order) % 3 > 0 ? {} : FATES[Number(order) % FATES.length]!);
   const counts = { disruptions: 0, retries: 0, charged: 0, shipped: 0, refunded: 0, done: 0, dead: 0, cancelled: 0, cleanedUp: 0 };
   let onEffect: ((pid: number) => void) | undefined;
   const provider: MockProvider = new MockProvider(random, {
     rejects: ({ name, order }) => provider.state !== 'healthy' && fateOf(order).broken?.includes(name) === true,
     async beforeAnswer({ name, order, pid }) {
       if (fateOf(order).cancelDuring === name) await shop.ask('cancel', order);
+      if (recipe === 'race' && name === 'ship' && isStopped(order)) await shop.ask('signal', order, 'stop', null, { key: 'once' });
       if (shop.pids('worker').includes(pid)) onEffect?.(pid);
     },
   });
-  const shop = new Shop(recipe, { ...settings, providerUrl: await provider.listen(), workers: 16, leaseMs: 2000, shutdownGraceMs: 100 });
+  const shop = new Shop(
+    { ...setup, providerUrl: await provider.listen() },
+    { ...settings, workers: handlerFile ? 3 : 16, leaseMs: 2000, shutdownGraceMs: 100 },
+  );
 
   /** Each one starts while the worker with this pid waits for the answer to a call that has taken effect. */
   const disruptions: ((pid: number) => Promise<unknown>)[] = [
@@ -106,6 +115,9 @@ async function runShop(recipe: Recipe, settings: StorageSettings, random: Seeded
     return charges.size > 1 || parcels.size + refunds.size !== charges.size || (isAskedForReview && parcels.size === 0);
   });
   expect(wrong).toEqual([]);
+  expect([...provider.winners].filter(([order, names]) => names.size > 1 || (isStopped(order) && names.has('ship')))).toEqual([]);
+  const winners = new Set([...provider.winners.values()].flatMap((names) => [...names]));
+  expect(winners).toEqual(new Set(recipe === 'race' ? ['ship', 'stop', 'deadline'] : []));
   for (const { charges, parcels, refunds } of provider.accounts.values()) {
     counts.charged += charges.size;
     counts.shipped += parcels.size;
@@ -117,19 +129,36 @@ async function runShop(recipe: Recipe, settings: StorageSettings, random: Seeded
 }
 
 function itBalancesTheBooks(title: string, settings: () => StorageSettings, recipe: Recipe = 'cancelOnFailure'): void {
-  it(`either ships or refunds every charged order of the guide ${title}`, () => seeded((random) => runShop(recipe, settings(), random)));
+  it(`either ships or refunds every charged order of the guide ${title}`, () =>
+    seeded((random) => runShop({ recipe }, settings(), random)));
 }
 
 const fixture = new ServiceFixture();
+
+/** The short tier runs only the mode `inShortTier`. */
+function itRacesTheCarrier(title: string, settings: () => StorageSettings | Promise<StorageSettings>, inShortTier?: string): void {
+  for (const mode of ['inline', 'in a process'].filter((each) => byTier({ short: each === inShortTier, full: true })))
+    it(`keeps the books and the winner if shipping races against a signal and a deadline ${title}, ${mode}`, () => {
+      const handlerFile = mode === 'inline' ? undefined : join(fixture.folder(), 'order.mjs');
+      return seeded(async (random) => runShop({ recipe: 'race', handlerFile }, await settings(), random));
+    });
+}
 
 const sharedDirectory = (): StorageSettings => ({ storage: 'wal', dataDir: fixture.folder(), shareDataDir: true });
 
 itBalancesTheBooks('on a shared directory', sharedDirectory);
 itBalancesTheBooks('when a catch block undoes the work', sharedDirectory, 'catch');
+itRacesTheCarrier('on a shared directory', sharedDirectory, 'inline');
+itRacesTheCarrier('on a remote service', async () => {
+  const { url } = await fixture.start({ flags: ['--role', 'api', '--remote-types', ALL.type] });
+  return { storage: 'remote', remoteUrl: url };
+});
 
 describeWith([REDIS], 'Redis', () => {
   const redis = new RedisFixture();
   itBalancesTheBooks('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url }));
+  let count = 0;
+  itRacesTheCarrier('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `race-${++count}` }));
 });
 
 describePostgres('PostgreSQL', () => {
@@ -139,4 +168,6 @@ describePostgres('PostgreSQL', () => {
   });
   afterAll(() => server.stop());
   itBalancesTheBooks('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
+  let count = 0;
+  itRacesTheCarrier('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `race_${++count}` }));
 });

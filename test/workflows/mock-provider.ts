@@ -8,9 +8,10 @@ import type { SeededRandom } from '../harness/seeded-random.js';
 export const LATE_MS = 500;
 
 export interface ProviderCall {
-  readonly name: 'read' | 'charge' | 'ship' | 'stopShipment' | 'refundIfCharged' | 'askForReview';
+  readonly name: 'read' | 'charge' | 'ship' | 'stopShipment' | 'refundIfCharged' | 'askForReview' | 'reportWinner';
   readonly order: string;
   readonly key?: string;
+  /** The worker that has made the call, or whose handler's process has. */
   readonly pid: number;
   /** The time on the machine's monotonic clock. */
   readonly sentAt: number;
@@ -48,6 +49,8 @@ export interface Script {
 
 export class MockProvider {
   readonly accounts = new Map<string, Account>();
+  /** For each order, the winners of its race that any delivery has seen. */
+  readonly winners = new Map<string, Set<unknown>>();
   state: 'flaky' | 'down' | 'healthy' = 'flaky';
   readonly #serving: Promise<unknown>[] = [];
   readonly #server = createServer((request, response) => {
@@ -80,6 +83,10 @@ export class MockProvider {
 
   /** Resolves with undefined if the call fails, which it can also do after it has taken effect. */
   async #serve(call: ProviderCall): Promise<unknown> {
+    if (call.name === 'reportWinner') {
+      this.winners.set(call.order, new Set(this.winners.get(call.order)).add(call.key));
+      return null;
+    }
     const happens = (probability: number): boolean => this.state === 'flaky' && this.random.next() < probability;
     if (this.state === 'down' || this.script.rejects(call) || happens(0.15)) return undefined;
     if (happens(0.1)) await setTimeout(LATE_MS);
