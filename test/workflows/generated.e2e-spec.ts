@@ -5,6 +5,9 @@ import { byTier, describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { explore } from './explore.js';
 import { exploreRaces } from './race-run.js';
+import { exploreSetbacks } from './setback-races.js';
+import { exploreStepRaces } from './step-races.js';
+import { exploreUndo } from './undo-races.js';
 
 jest.setTimeout(900_000);
 
@@ -19,6 +22,8 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
       expect(await explore({ storage, programs: byTier({ short: 3, full: 8 }), runs: 3, disturbances: 2 })).toEqual([]);
       expect(await explore({ storage, undo, programs: byTier({ short: 2, full: 6 }), runs: 1, disturbances: 2 })).toEqual([]);
       expect(await exploreRaces(byTier({ short: 5, full: 25 }), storage)).toEqual([]);
+      const plays = [exploreStepRaces, exploreSetbacks, exploreUndo].map((play) => play(byTier({ short: 3, full: 24 }), storage));
+      expect((await Promise.all(plays)).flat()).toEqual([]);
     } finally {
       await storage.close();
     }
@@ -35,6 +40,18 @@ it('keeps the rules of workflows under two disturbances', async () => {
 
 it('gives races the winners of the model', async () => {
   expect(await exploreRaces(byTier({ short: 100, full: 1000 }))).toEqual([]);
+});
+
+it('gives races of steps against waits the winners of the model', async () => {
+  expect(await exploreStepRaces(byTier({ short: 150, full: 1500 }))).toEqual([]);
+});
+
+it('keeps the winners of races in which steps fail, children die and waits time out', async () => {
+  expect(await exploreSetbacks(byTier({ short: 100, full: 1000 }))).toEqual([]);
+});
+
+it('starts no step behind a wait once a catch block undoes the work', async () => {
+  expect(await exploreUndo(byTier({ short: 150, full: 1500 }))).toEqual([]);
 });
 
 it('keeps the rules of workflows in threads', async () => {

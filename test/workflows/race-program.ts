@@ -6,9 +6,12 @@ import type { SeededRandom } from '../harness/seeded-random.js';
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
 
-/** A signal is sent `ms` after the job's start. The other waits take that long. No two waits of a program have the same minute. */
+/**
+ * In `modelOf`, a signal is sent `ms` after the job's start, and the other waits take that long. No two waits of a program have the same
+ * minute. Only the programs of `step-races.ts` have the kind `step`.
+ */
 export interface Wait {
-  readonly kind: 'signal' | 'timeout' | 'sleep' | 'children';
+  readonly kind: 'signal' | 'timeout' | 'sleep' | 'children' | 'step';
   readonly id: string;
   readonly ms: number;
 }
@@ -40,14 +43,22 @@ export function waitsOf(node: Node): Wait[] {
   return 'nodes' in node ? node.nodes.flatMap(waitsOf) : [node];
 }
 
-export type Calls = Pick<WorkflowContext, 'race' | 'step'> & { wait(wait: Wait): Promise<void> };
+export function print(node: Node): string {
+  return 'nodes' in node ? `${node.id}:${node.kind}(${node.nodes.map(print).join(', ')})` : `${node.id}:${node.kind}`;
+}
+
+export type Calls = Pick<WorkflowContext, 'race' | 'step'> & {
+  wait(wait: Wait): Promise<void>;
+  /** Makes a call for `ctx.race`, if `wait` does not return the promise of the call itself. */
+  entrant?(wait: Wait): Promise<void>;
+};
 
 /** `see` receives the value of each combinator. */
 export async function runNode(node: Node, calls: Calls, see: (id: string, value: unknown) => void): Promise<unknown> {
   if (!('nodes' in node)) return calls.wait(node).then(() => node.id);
   const run = (inner: Node): Promise<unknown> => runNode(inner, calls, see);
   let value: unknown;
-  if (node.kind === 'ctx.race') value = (await calls.race(node.nodes.map((wait) => calls.wait(wait)))).name;
+  if (node.kind === 'ctx.race') value = (await calls.race(node.nodes.map((wait) => calls.entrant?.(wait) ?? calls.wait(wait)))).name;
   else if (node.kind === 'race') value = await Promise.race(node.nodes.map(run));
   else if (node.kind === 'any') value = await Promise.any(node.nodes.map(run));
   else if (node.kind === 'all') {
