@@ -239,6 +239,20 @@ describe('next to a step in its backoff', () => {
     expect(w.ran).toEqual(['call', 'call']);
   });
 
+  it('the results of children beat a later signal, although a late worker finds both at once', async () => {
+    w.f.registry.register('child', () => w.f.queue.pause('default').then(() => latchOf('child').promise.then(() => 'child')));
+    const winners = await race((ctx) =>
+      Promise.race([backingOff(ctx), ctx.children('c', [{ type: 'child' }]).results(), signal(ctx, 'stop')]),
+    );
+    await w.settled();
+    latchOf('child').open();
+    await turns(30);
+    await w.make(SECOND);
+    await w.make('stop');
+    await w.f.queue.resume('default');
+    await expectWinner(winners, ['child']);
+  });
+
   it('a signal wakes the job', async () => {
     await w.start((ctx) => Promise.race([backingOff(ctx), signal(ctx, 'stop')]));
     expect([(await w.play(['stop'])).result, w.ran]).toEqual(['stop', ['call']]);

@@ -65,10 +65,14 @@ export class Overtaking {
     if (this.#pending().length === 0) return undefined;
     this.#lastLook = this.#nextLook ??= this.#lastLook.then(async () => {
       this.#nextLook = undefined;
-      let count = 0;
+      let hasOvertaken = false;
       // The next round meets an error again, and reports it.
-      while (await this.#overtakeOnce().catch(() => false)) count++;
-      return count > 0;
+      while (await this.#overtakeOnce().catch(() => false)) {
+        hasOvertaken = true;
+        // A round blocks the winner's next calls, such as reading its children, and the next wait must not get ahead of them.
+        if (this.scheduler.isInRound) break;
+      }
+      return hasOvertaken;
     });
     return this.scheduler.postponeRounds(this.#nextLook);
   }
