@@ -183,13 +183,14 @@ class StepRace implements Play {
     });
   }
 
-  #handle({ ctx, step, child }: StageCalls): Promise<unknown> {
-    const wait = ({ kind, id, ms }: Wait): Promise<unknown> => {
+  #handle({ ctx, killed, step, child }: StageCalls): Promise<unknown> {
+    const entrant = ({ kind, id, ms }: Wait): Promise<unknown> => {
       if (kind === 'sleep') return ctx.sleep(id, new Date(this.stage.startedAt + ms));
       if (kind === 'signal') return ctx.waitForSignal(id);
       return kind === 'step' ? step(id) : child(id);
     };
-    const calls = { race: ctx.race, wait, step } as unknown as Calls;
-    return runNode(this.#root, calls, (id, value) => this.#seen.push([id, JSON.stringify(value)]));
+    const wait = (call: Wait): Promise<unknown> => (call.kind === 'children' ? child(call.id).results() : entrant(call));
+    const calls = { race: ctx.race, entrant, wait, step } as unknown as Calls;
+    return runNode(this.#root, calls, (id, value) => killed.aborted || this.#seen.push([id, JSON.stringify(value)]));
   }
 }
