@@ -35,6 +35,7 @@ async function open(settings: StorageSettings): Promise<void> {
     handlers: {
       row: (_, ctx) => ctx.waitForSignal('confirmed'),
       parent: ({ payload }, ctx) => ctx.children('parts', payload as JobRequest[]),
+      undoing: { handle: ({ payload }, ctx) => ctx.children('parts', payload as JobRequest[]), onCancel: ignore },
       async sleeper(_, ctx) {
         await ctx.children('reminders', [{ type: 'row' }], { timeoutMs: 0 });
         await ctx.sleep('next-day', 86_400_000);
@@ -98,6 +99,28 @@ describeQueues(orchd, (place, kind) => {
       await queue.signal(id, 'fail');
       await eventually('the clean-up', async () => (await queue.get(id))?.cleanUp === 'done');
     });
+  });
+
+  it.each([
+    ['cancel', ORDERED],
+    ['cancel', { ...KEPT, limit: 1 }],
+    ['a bulk cancel', ORDERED],
+    ['a bulk cancel', { ...KEPT, limit: 1 }],
+  ])('%s of a job with cancelOnFailure stops the rows that hold its slot in %j', async (action, group) => {
+    await open(await place());
+    const id = await start({ type: 'failing', payload: times(3, { ...row(group), queue: 'failing' }), group });
+    await queue.pause('failing');
+    await (action === 'cancel' ? queue.cancel(id) : queue.bulk('cancel', { type: 'failing' }));
+    expect(await queue.counts('failing', ['cancelled'])).toEqual({ cancelled: 3 });
+    await queue.resume('failing');
+    expect(await queue.waitFor(id)).toMatchObject({ state: 'cancelled', cleanUp: 'done' });
+  });
+
+  it('cancel leaves the rows of a job without cancelOnFailure alone, although it waits for their slot', async () => {
+    await open(await place());
+    const id = await start({ type: 'undoing', payload: times(3, row(ORDERED)), group: ORDERED });
+    expect(await queue.cancel(id)).toMatchObject({ cleanUp: 'started', waitsFor: 'group' });
+    expect(await queue.counts('default', ['cancelled'])).toEqual({ cancelled: 0 });
   });
 
   it.each([

@@ -86,10 +86,12 @@ export const cancelAll: Changer = async (jobs, { host, states, children = false,
   const needsAll = children || host.hasCancelledListener() || !checksStates;
   // The record of a cancelled run needs the job's new `finishedAt`.
   const runs = new Set(jobs.filter((job) => declaredRunOf(job) !== null));
-  const groupsOfRuns = new Set([...runs].flatMap(({ group }) => group?.key ?? []));
+  // The clean-up of a waiting parent may need the slot of a descendant, which only `host.cancel` stops.
+  const parents = jobs.filter(({ waitsFor, startedAt }) => waitsFor === 'children' && startedAt !== null);
+  const groups = new Set([...runs, ...parents].flatMap(({ group }) => group?.key ?? []));
   return aloneOrTogether(
     jobs,
-    (job) => (needsAll || runs.has(job) || (job.group !== undefined && groupsOfRuns.has(job.group.key))) && alone(job),
+    (job) => (needsAll || runs.has(job) || (job.group !== undefined && groups.has(job.group.key))) && alone(job),
     (others) => changeTogether(host, others, { method: 'cancel', ...options }),
   );
 };
