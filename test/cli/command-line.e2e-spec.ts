@@ -57,6 +57,11 @@ it('lists idle queues in the table of queues, but not in its JSON', async () => 
   await service.post('/jobs/batch', {
     jobs: ['video', 'orphan'].map((queue) => ({ queue, type: 'far', payload: {}, delay_ms: 3_600_000 })),
   });
+  // The service reuses a count that took long, as it can on a busy machine.
+  await eventually(
+    'the jobs are counted',
+    async () => (await service.call<{ queues: [] }>('GET', '/queues?states=all')).body.queues.length > 0,
+  );
   const rows = (await run('queues')).stdout.trimEnd().replaceAll(/ +/g, ' ').split('\n');
   expect(rows.slice(1)).toEqual(['orphan 0 - 0 1 0 0', 'video 0 - 0 1 0 0', 'mail 0 - 0 0 0 0']);
   expect(JSON.parse((await run('queues', '--json')).stdout)).toMatchObject([{ queue: 'orphan' }, { queue: 'video' }]);
