@@ -1,7 +1,7 @@
 import { beforeAll, beforeEach, expect, it } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AuditDto, JobDto, JobPageDto } from 'orchd/api';
+import type { AuditDto, ErrorsDto, JobDto, JobPageDto } from 'orchd/api';
 import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 
@@ -49,6 +49,8 @@ async function abandonLeaves(count: number): Promise<void> {
   const jobs = new JobClient(service);
   const children = new Array(count).fill({ type: 'leaf', payload: 'bad' });
   await jobs.reached(await jobs.accepted({ type: 'leaf', payload: 'good', children }), 'done');
+  // A busy service reuses the groups of an earlier test that had as many dead jobs.
+  await eventually('the errors to be grouped', async () => (await get<ErrorsDto>('/errors')).errors[0]?.jobs === count);
 }
 
 async function waitsAgain(id: string): Promise<void> {
