@@ -122,11 +122,6 @@ class UndoRace implements Play {
     // A timeout does not wait for the running steps, so a kill or a backoff can repeat one of them later.
     if (this.#isUndoing && isBehindWait && (isFirstStart || this.#program.failure !== 'timeout'))
       this.#problems.push(`${name} has started after the undo`);
-    // After a kill, a failure that was not saved recurs at once, before the replay has reached the second step of a branch.
-    if (name === FAILING && !isFirstStart && this.#failure && !this.#program.hasAttempts)
-      this.#failure.nextToIt = this.#failure.nextToIt.filter((each) =>
-        this.#program.branches.some((calls) => calls.find((call) => !isWait(call))?.id === each),
-      );
     if (!name.startsWith('undo') || this.#isUndoing) return;
     this.#isUndoing = true;
     if (!this.#failure) return;

@@ -427,6 +427,25 @@ describe('a branch that a failure has given up', () => {
   });
 });
 
+it('a failure that recurs at once after a crash waits for a step that the replay has yet to reach', async () => {
+  let hasCrashed = false;
+  await w.start(async (ctx) => {
+    const ships = async (): Promise<void> => {
+      await quick(ctx, 'reserve');
+      await quick(ctx, 'pack');
+      if (!hasCrashed) throw new Error('crash');
+      await slow(ctx, 'ship');
+    };
+    if (hasCrashed) await Promise.all([ctx.step('check', w.work('check', 1)), ships()]).catch(() => quick(ctx, 'refund'));
+    else await ships().finally(() => (hasCrashed = true));
+  });
+  await until(() => hasCrashed, 'the crash');
+  await w.skipWait();
+  await during('ship', 0);
+  await finish('ship');
+  expect([(await w.finish()).state, w.ran]).toEqual(['done', ['reserve', 'pack', 'check', 'ship', 'refund']]);
+});
+
 describe('a child that dies next to a step', () => {
   const program: Program = (ctx) =>
     Promise.all([slow(ctx, 'charge'), ctx.children('stock', [{ type: 'stock', maxAttempts: 1 }]).results()]);
