@@ -72,11 +72,13 @@ export async function runNode(node: Node, calls: Calls, see: (id: string, value:
   return value;
 }
 
+/** A step that finishes by itself would race against the waits, and no model could predict the winner. */
+export const skipStep = ((_name: string, run: () => unknown) => Promise.resolve(run())) as Calls['step'];
+
 /** Resolves with the JSON of each combinator's value. A worker runs only in these hours, so a wait starts in one of them. */
 export async function modelOf(program: Node, worksIn: (hour: number) => boolean): Promise<Map<string, string>> {
   const values = new Map<string, string>();
   const pending: { at: number; resolve: () => void }[] = [];
-  const steps: (() => void)[] = [];
   const names = new Map<unknown, string>();
   let now = 0;
   const calls = {
@@ -86,15 +88,12 @@ export async function modelOf(program: Node, worksIn: (hour: number) => boolean)
       return promise;
     },
     race: (waits: Promise<void>[]) => Promise.race(waits.map((wait) => wait.then(() => ({ name: names.get(wait) })))),
-    step: (_name: string, run: () => unknown) => new Promise((resolve) => steps.push(() => resolve(run()))),
+    step: skipStep,
   } as unknown as Calls;
   void runNode(program, calls, (id, value) => values.set(id, JSON.stringify(value)));
-  // A losing branch can still finish its running step.
-  while (!values.has(program.id) || steps.length > 0) {
+  while (!values.has(program.id)) {
     const [first] = pending.sort((a, b) => a.at - b.at);
-    // A wait that is already satisfied has finished before a step that has just started.
-    if (first && first.at <= now && worksIn(now / HOUR)) pending.shift()!.resolve();
-    else if (steps.length > 0) steps.shift()!();
+    if (first!.at <= now && worksIn(now / HOUR)) pending.shift()!.resolve();
     else now += HOUR;
     await setImmediate();
   }

@@ -4,7 +4,7 @@ import type { StorageAdapter } from 'orchd/storage';
 import { until } from '../../libs/queue/src/worker-pool/pool.fixture.js';
 import { commitSeed, SeededRandom } from '../harness/seeded-random.js';
 import { KillableWorker } from './killable-worker.js';
-import { generateRaces, HOUR, MINUTE, modelOf, runNode, waitsOf, type Node, type Wait } from './race-program.js';
+import { generateRaces, HOUR, MINUTE, modelOf, runNode, skipStep, waitsOf, type Node, type Wait } from './race-program.js';
 
 /**
  * Resolves with the differences from the model. A real storage has no manual clock, so its programs wait only for signals, whose order alone
@@ -96,7 +96,7 @@ class RaceRun {
       if (kind === 'children') return ctx.children(id, [{ type: 'child', queue: `${this.#worker.id}-children`, delayMs: ms }]);
       return ctx.waitForSignal(id, kind === 'timeout' ? { timeoutMs: ms } : {});
     };
-    const calls = { race: ctx.race, step: ctx.step, wait: wait as (wait: Wait) => Promise<void> };
+    const calls = { race: ctx.race, step: skipStep, wait: wait as (wait: Wait) => Promise<void> };
     return runNode(this.program, calls, (id, value) => this.seen.push([id, JSON.stringify(value)]));
   }
 }
