@@ -12,7 +12,7 @@ import { openSite } from './outage/site.mjs';
 const ORCHD = [
   {},
   { variant: '`ctx.signal`', usesSignal: true },
-  { variant: '`ctx.signal`, `stopInOutage: false`', usesSignal: true, pool: { stopInOutage: false } },
+  { variant: '`ctx.signal`, `stopInOutage: true`', usesSignal: true, pool: { stopInOutage: true } },
   { variant: '`leaseMs: 5000`', pool: { leaseMs: 5000 } },
 ];
 const CONTENDERS = [
@@ -23,7 +23,7 @@ const CONTENDERS = [
   { server: 'PostgreSQL', library: 'graphile-worker' },
 ];
 const WORKFLOWS = ['Redis', 'PostgreSQL'].flatMap((server) =>
-  [{}, { variant: '`stopInOutage: false`', pool: { stopInOutage: false } }].map((options) => ({
+  [{}, { variant: '`stopInOutage: true`', pool: { stopInOutage: true } }].map((options) => ({
     server,
     library: 'orchd',
     isWorkflow: true,

@@ -1,14 +1,9 @@
 /** The last section of the page. The defaults of the other libraries were read in their source, so check them after an upgrade. */
-export const MEANING = `**orchd's zero does not apply to every handler.** It applies to:
-
-- inline handlers that never read an abort signal, such as \`ctx.signal\`;
-- jobs and steps that finished during the outage, unless orchd had already stopped their handler;
-- all handlers with \`stopInOutage: false\`.
-
-By default, a handler that has read an abort signal is stopped shortly before its lease expires, and its job runs again. So is a handler in
-a thread or a child process, which this benchmark does not measure. This is by design, because a worker cannot know whether the server is
-down or only its own connection. If only one process is cut off, other workers take over its jobs after one lease. Handlers that were not
-stopped then overlap with their repeats, so handlers must still be idempotent.
+export const MEANING = `**orchd's zero does not apply to a job under a limit,** such as a group's. Such a job behaves as in the rows with
+\`stopInOutage: true\`: if its handler has read an abort signal, or runs in a thread or a child process, it is stopped shortly before its
+lease expires, and runs again. A worker cannot know whether the server is down or only its own connection. If only one process is cut off,
+other workers take over its jobs after one lease. Handlers that were not stopped then overlap with their repeats, so handlers must still be
+idempotent.
 
 A killed worker's job starts again when its lease has expired, which takes up to 30 s by default. \`leaseMs: 5000\` shortens that time, but a
 process that blocks its event loop or is cut off for three seconds can then lose its jobs.
