@@ -66,7 +66,7 @@ export class QueueParts {
 
   constructor(
     private readonly storage: StorageAdapter,
-    registry: HandlerRegistry,
+    private readonly registry: HandlerRegistry,
     options: QueueOptions,
     readonly pool: WorkerPool | null,
     facade: QueueFacade,
@@ -147,6 +147,7 @@ export class QueueParts {
   }
 
   async untilEmpty(options: UntilEmptyOptions): Promise<void> {
+    this.registry.events.stopWaitingForCaller();
     await new EmptyWait(this.emptyWaitHost, options).run();
   }
 

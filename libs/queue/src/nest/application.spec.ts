@@ -166,6 +166,22 @@ describe('a handler', () => {
     expect(new Set(calls)).toEqual(new Set(['started', 'undo']));
   });
 
+  it('can have a listener that awaits the close of the application', async () => {
+    let close!: () => void;
+    const closed = new Promise<void>((resolve) => (close = resolve));
+    @Injectable()
+    class Closer {
+      @OnJobEvent('done') async done() {
+        await app.close();
+        close();
+      }
+    }
+    await start({ providers: [Echo, Closer] }, { shutdownGraceMs: 3_600_000 });
+    await queue.enqueue({ type: 'echo' });
+    await closed;
+    expect(warnings).toEqual([]);
+  });
+
   it('is rejected with the reason if its module is lazy', async () => {
     await start({});
     await app.get(LazyModuleLoader).load(() => moduleOf({ providers: [Echo] }));
