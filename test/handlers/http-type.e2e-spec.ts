@@ -1,7 +1,8 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { connect, type AddressInfo } from 'node:net';
+import { pipeline, type Duplex } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { createQueue } from 'orchd';
 import { Certificates } from '../../libs/storage/src/adapters/redis/connection/certificates.fixture.js';
@@ -109,6 +110,35 @@ describe('a job of type http', () => {
     const service = await orchd.start({ flags: ['--http-allow', server.host] });
     const job = await run(service, { url: server.url, headers: { 'X-Shop': 'a-credential' } }, 'dead');
     expect(job).toMatchObject({ error: { message: 'the response was 403: unknown [secret]' } });
+  });
+
+  it('uses the proxy that Node is told to use, and still obeys --http-allow, NO_PROXY and its timeout', async () => {
+    const certificates = new Certificates();
+    const [, cert, , key] = certificates.issue('DNS:behind.test');
+    const server = await target((_, response) => response.end('far'), { cert: certificates.read(cert!), key: certificates.read(key!) });
+    const near = await target((_, response) => response.end('near'));
+    const proxy = await target((_, response, { url }) => response.end(`proxied ${url}`));
+    const tunnels: Duplex[] = [];
+    servers.at(-1)!.on('connect', ({ url }: IncomingMessage, client: Duplex) => {
+      tunnels.push(client.on('error', () => undefined));
+      if (url !== 'behind.test:443') return;
+      client.write('HTTP/1.1 200 OK\r\n\r\n');
+      pipeline(client, connect(Number(new URL(server.url).port), '127.0.0.1'), client, () => undefined);
+    });
+    try {
+      const proxies = { http_proxy: proxy.url, https_proxy: proxy.url, no_proxy: '127.0.0.1' };
+      const env = { ...proxies, NODE_USE_ENV_PROXY: '1', NODE_EXTRA_CA_CERTS: certificates.ca };
+      const service = await orchd.start({ flags: ['--http-allow', `behind.test,silent.test,${near.host}`], env });
+      const jobs = await Promise.all(['https://behind.test/', 'http://behind.test/a', near.url].map((url) => run(service, { url })));
+      expect(jobs).toMatchObject(['far', 'proxied http://behind.test/a', 'near'].map((body) => ({ result: { body } })));
+      const client = new JobClient(service);
+      const dead = async (payload: object) => client.reached(await client.accepted({ type: 'http', payload, max_attempts: 1 }), 'dead');
+      expect(JSON.stringify(await dead({ url: 'https://other.test/' }))).toContain('not listed in --http-allow');
+      expect(JSON.stringify(await dead({ url: 'https://silent.test/', timeout_ms: 200 }))).toContain('200 ms');
+    } finally {
+      for (const tunnel of tunnels) tunnel.destroy();
+      certificates.remove();
+    }
   });
 
   it('moves from http to https on the same host, but never back', async () => {

@@ -1,13 +1,14 @@
 import { expect, it } from '@jest/globals';
 import { createHash } from 'node:crypto';
-import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
-import { KEPT_BYTES, responseText } from './response-text.js';
+import { brotliCompressSync, deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
+import { bytesToRead, KEPT_BYTES, responseText } from './response-text.js';
 
 const TEXT = 'Crème brûlée';
 const CODINGS = [
   ['gzip', gzipSync],
   ['Deflate', deflateSync],
   ['br', brotliCompressSync],
+  ['zstd', zstdCompressSync],
 ] as const;
 
 it.each(CODINGS)('decompresses %s, and then applies the charset', async (coding, compress) => {
@@ -16,8 +17,8 @@ it.each(CODINGS)('decompresses %s, and then applies the charset', async (coding,
 });
 
 it.each(CODINGS)('keeps only the start of a long body in %s, even if its end is missing', async (coding, compress) => {
-  const long = Array.from({ length: 1000 }, (_, i) => createHash('sha256').update(String(i)).digest('hex')).join('');
-  const sent = compress(long).subarray(0, KEPT_BYTES);
+  const long = Array.from({ length: 10_000 }, (_, i) => createHash('sha256').update(String(i)).digest('hex')).join('');
+  const sent = compress(long).subarray(0, bytesToRead({ 'content-encoding': coding }));
   expect(await responseText(sent, { 'content-encoding': coding })).toBe(long.slice(0, KEPT_BYTES));
   expect(await responseText(sent.subarray(0, 0), { 'content-encoding': coding })).toBe('');
 });

@@ -3,7 +3,7 @@ import { NOTICE } from '@orchd/api/display';
 import { DiscardJob, HandlerRegistry, type Job, type JobContext } from '@orchd/queue';
 import { createQueue, type Queue } from '@orchd/queue/standalone';
 import { RemoteWorkers } from '@orchd/queue/internal';
-import { OrchdError } from '@orchd/storage';
+import { LIMITS, OrchdError } from '@orchd/storage';
 import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -258,4 +258,10 @@ it.each([
   ['cannot open file:///srv/report.csv', 'cannot open file:///srv/report.csv'],
 ])('posts %s without the path of a web address, which can be a secret', (error, shown) => {
   expect(noticeText({ id: 'a', type: 'mail', error })).toBe(`orchd: the job a (mail) is dead: \`${shown}\``);
+});
+
+it.each(['{"a":"b"}', '\u0007', '😀'])("shortens a long error of %j to fit into Discord's 2,000 characters", (part) => {
+  const text = noticeText({ id: '_'.repeat(LIMITS.key), type: '_'.repeat(LIMITS.key), error: `_${part.repeat(2000)}` });
+  expect(text.length).toBeLessThanOrEqual(2000);
+  expect([text.slice(-4), text.isWellFormed()]).toEqual(['...`', true]);
 });
