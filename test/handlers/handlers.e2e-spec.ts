@@ -33,6 +33,18 @@ describe('--handlers', () => {
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
+  it('runs a TypeScript file, unless it has been compiled', async () => {
+    const folder = folderWith({
+      'typed.ts': `export const type: string = 'typed'; export const handle = (): string => 'stripped';`,
+      'built.ts': `enum Kind { built } export const type = 'built';`,
+      'built.mjs': `export const type = 'built'; export const handle = () => 'compiled';`,
+    });
+    const service = await orchd.start({ flags: ['--handlers', folder] });
+    const jobs = await Promise.all(['typed', 'built'].map((type) => enqueue(new JobClient(service), service, type, null)));
+    expect(jobs).toMatchObject([{ result: 'stripped' }, { result: 'compiled' }]);
+    expect(service.stdout + service.stderr).not.toContain('built.ts');
+  });
+
   it('runs handlers in at most --threads processes, and for at most --timeout-ms', async () => {
     const folder = folderWith({ 'hang.mjs': `export const type = 'hang'; export const handle = () => new Promise(() => {});` });
     const service = await orchd.start({ flags: ['--handlers', folder, '--threads', '1', '--timeout-ms', '1s', '--max-attempts', '1'] });
