@@ -1,4 +1,5 @@
 import { expect, it, jest } from '@jest/globals';
+import { totalmem } from 'node:os';
 import { createStorage } from '@orchd/storage';
 import { listAll, ServiceFixture } from '../harness/index.js';
 
@@ -6,6 +7,7 @@ import { listAll, ServiceFixture } from '../harness/index.js';
 jest.setTimeout(300_000);
 
 const HEAP_MIB = 200;
+const MEMORY_BYTES = Math.min(totalmem(), process.constrainedMemory() || Infinity);
 const orchd = new ServiceFixture();
 
 it('jobs that would exhaust the memory are rejected, and the accepted ones survive a restart', async () => {
@@ -26,6 +28,18 @@ it('jobs that would exhaust the memory are rejected, and the accepted ones survi
   await service.kill();
   expect((await listAll(await orchd.start(options))).map(({ id }) => id)).toEqual(accepted);
 });
+
+it.each([`--max-old-space-size=128`, `--max-old-space-size-percentage=${(100 * 2 ** 27) / MEMORY_BYTES}`])(
+  'jobs take a third of a small heap with %s',
+  async (flag) => {
+    const service = await orchd.start({ storage: 'memory', flags: ['--role', 'api'], nodeFlags: [flag] });
+    const request = { type: 'any', payload: 'x'.repeat(2 ** 20 - 1000), delay_ms: 1e9 };
+    let accepted = 0;
+    while ((await service.post('/jobs', request)).status === 201) accepted++;
+    expect(accepted).toBeGreaterThan(128 / 4);
+    expect(accepted).toBeLessThanOrEqual(Math.ceil(128 / 3));
+  },
+);
 
 it('400 waiting jobs with a step of 1 MiB each fit into a heap of 256 MiB, also after a restart', async () => {
   const flags = ['--role', 'api', '--remote-types', 'any'];
