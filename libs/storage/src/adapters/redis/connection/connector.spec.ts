@@ -106,6 +106,20 @@ describeRedis('a connection to Redis', () => {
     await expect(connect(urlOf('server'), { tls: { ca: certificates.read(certificates.ca) } })).rejects.toThrow('ORCHD_REDIS_TLS_NAME');
   });
 
+  it('accepts an address as the name in the certificate, and no other address', async () => {
+    const port = await freePort();
+    const settings = [...certificates.serverSettings(port), ['tls-auth-clients', 'no']];
+    const tunnelled = await RedisServer.start(...settings.flatMap(([name, value]) => [`--${name}`, value]));
+    others.push(tunnelled);
+    await tunnelled.do('config', 'set', ...certificates.issue('IP:192.0.2.7'));
+    const expecting = (servername: string) =>
+      connect(`rediss://127.0.0.1:${port}`, { tls: { ca: certificates.read(certificates.ca), servername } });
+    const connection = new Connection(await expecting('192.0.2.7'), KEY);
+    connections.push(connection);
+    expect(await connection.call('ping')).toBe('PONG');
+    await expect(expecting('192.0.2.8')).rejects.toThrow('ORCHD_REDIS_TLS_NAME');
+  });
+
   it('accepts any certificate with sslmode=no-verify, even if the event loop is blocked during the handshake', async () => {
     const opening = Promise.all(kinds.map((kind) => open(`${urlOf(kind)}?sslmode=no-verify`)));
     await nextTurn();
