@@ -67,6 +67,12 @@ describe('A handler in its own process', () => {
     expect(await after.get(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });
   });
 
+  it('does not get the flags of the service, which can hold secrets', async () => {
+    const { service } = await started('return process.argv.slice(2);');
+    const client = new JobClient(service);
+    expect(await client.reached(await client.accepted({ type: 'loop' }), 'done')).toMatchObject({ result: [] });
+  });
+
   it('keeps its last log lines when it crashes, and they survive a kill -9 of the service', async () => {
     const { service, dataDir } = await started(`process.kill(process.pid, 'SIGKILL'); for (;;);`);
     const id = await new JobClient(service).accepted({ type: 'loop', max_attempts: 2 });

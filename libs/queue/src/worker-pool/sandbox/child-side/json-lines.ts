@@ -8,9 +8,14 @@ export const PIPE_FD = 3;
 /** This exceeds the longest valid message: 16 Mi characters, all of them escaped, plus the envelope. */
 const MAX_LINE = 128 * 2 ** 20;
 
-/** Writes synchronously if the pipe has room. The leading line feed separates the message from any partial line of other code. */
+/** The leading line feed separates the message from any partial line of other code. */
+export function toLine(value: unknown): string {
+  return `\n${stringify(value)}\n`;
+}
+
+/** Writes synchronously if the pipe has room. */
 export function sendLine(pipe: Duplex, value: unknown): void {
-  pipe.write(`\n${stringify(value)}\n`);
+  pipe.write(toLine(value));
 }
 
 /** Skips lines that are not JSON or are too long. */
