@@ -39,3 +39,17 @@ it('hides an unknown reserved signal from a reader, but not from a worker', () =
   expect(maskFor('read').reply('signals', [], signals)).toMatchObject([{ text: '' }]);
   expect(maskFor('work').reply('signals', [], signals)).toEqual(signals);
 });
+
+it('passes on what a client has encrypted, unless `redact` applies', () => {
+  const request = {} as HttpRequest;
+  setCaller(request, { name: 'ada', scopes: ['read'] });
+  const text = 'enc1:abcdefgh:AAAA';
+  const parts = [0, 1].map((index) => ({ name: `a 1 1 2 000${index}`, text }));
+  const textsOf = (mask: StreamMask): string[] => [
+    mask.broadcast('job-events', text),
+    ...(mask.reply('listRecords', ['outcome'], parts) as typeof parts).map((part) => part.text),
+    (mask.reply('saved', [], { values: [{ name: 'step:a', state: null, text }] }) as { values: typeof parts }).values[0]!.text,
+  ];
+  expect(textsOf(new StreamMask(new Redaction({}), request))).toEqual([text, text, text, text]);
+  expect(textsOf(maskFor('read'))).toEqual(['[]', '', '', '']);
+});

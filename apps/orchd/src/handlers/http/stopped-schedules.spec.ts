@@ -58,12 +58,18 @@ async function snoozed(id: string, releases: number): Promise<Job> {
 it.each([
   ['was deleted', () => queue.schedules.delete('shop:sync')],
   ['has another URL', () => put({ payload: { url: `${url}corrected` } })],
+  ['has another URL', () => put({ payload: { url: 'https://other.example.org/[secret]' } })],
   ['has another URL', () => put({ type: 'other', payload: null })],
 ])('makes a run dead if its schedule %s, and sends it again after a retry (%#)', async (reason, change) => {
   const id = await startRun(change);
   expect(await queue.waitFor(id)).toMatchObject({ error: { code: 'discarded', message: expect.stringContaining(reason) } });
   expect(requests).toBe(1);
   await queue.retry(id);
+  expect(await queue.waitFor(id)).toMatchObject({ state: 'done' });
+});
+
+it('repeats a request if the visible start of a masked URL is unchanged', async () => {
+  const id = await startRun(() => put({ payload: { url: `${url}[secret]` } }), { payload: { url: `${url}hook` } });
   expect(await queue.waitFor(id)).toMatchObject({ state: 'done' });
 });
 

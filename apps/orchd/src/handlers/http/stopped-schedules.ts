@@ -10,7 +10,7 @@ export type ScheduleReader = Pick<QueueService, 'schedules' | 'groups'>;
 const FIRST_POLL_MS = 30_000;
 /** `untilEmpty` waits for a job that continues within a minute, so shorter polls would block it for the whole pause. */
 const LATER_POLL_MS = 90_000;
-/** On `remote`, a token without the scope `operate` reads schedules with these masks. */
+/** On `remote`, a token without the scope `operate` reads schedules with these masks, so only the start of a URL can be compared. */
 const MASKED = /\[(secret|redacted)\]/;
 
 /**
@@ -38,7 +38,9 @@ export async function assertStillScheduled(job: Job, ctx: Pick<JobContext, 'log'
 function hasOtherUrl(schedule: Schedule, job: Job): boolean {
   if (schedule.type !== HTTP) return true;
   const url = urlOf(schedule.payload);
-  return typeof url === 'string' && !MASKED.test(url) && url !== urlOf(job.payload);
+  if (typeof url !== 'string') return false;
+  const maskAt = url.search(MASKED);
+  return maskAt < 0 ? url !== urlOf(job.payload) : !String(urlOf(job.payload)).startsWith(url.slice(0, maskAt));
 }
 
 function urlOf(payload: unknown): unknown {
