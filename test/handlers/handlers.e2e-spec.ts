@@ -77,7 +77,7 @@ describe('--handlers', () => {
           'o-class.mjs': `export const type = 'class'; export default class { handle() {} }`,
           '_helper.mjs': `throw new Error('never loaded');`,
           'notes.txt': 'no module',
-          'mail.ts': good,
+          'mail.tsx': good,
         }),
       ),
     });
@@ -106,7 +106,7 @@ describe('--handlers', () => {
     }
     expect(lines).toHaveLength(13);
     expect(service.log).toContainEqual(
-      expect.objectContaining({ level: 'warn', msg: expect.stringMatching(/^skipped in .*: mail\.ts \(.+\)$/) }),
+      expect.objectContaining({ level: 'warn', msg: expect.stringMatching(/^skipped in .*: mail\.tsx \(.+\)$/) }),
     );
   });
 
