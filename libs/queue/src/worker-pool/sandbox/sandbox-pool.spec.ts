@@ -49,7 +49,7 @@ describe('A pool of two sandboxes', () => {
   const states = (): string[] => puppets.map((puppet) => `${puppet.handler.type} ${puppet.state}`);
 
   function startIdle(of: RegisteredHandler): Puppet {
-    pool.load(of, 0);
+    pool.load(of, 0, clock.monoMs());
     pool.loaded(puppets.at(-1)!);
     return puppets.at(-1)!;
   }
@@ -67,11 +67,11 @@ describe('A pool of two sandboxes', () => {
   it('starts a sandbox for another handler only after one idle sandbox has exited', () => {
     const first = startIdle(mail);
     startIdle(mail);
-    pool.load(photo, 0);
-    pool.load(photo, 0);
+    pool.load(photo, 0, clock.monoMs());
+    pool.load(photo, 0, clock.monoMs());
     expect(states()).toEqual(['mail closing', 'mail open']);
     first.kill();
-    pool.load(photo, 0);
+    pool.load(photo, 0, clock.monoMs());
     expect(states()).toEqual(['mail gone', 'mail open', 'photo open']);
   });
 
@@ -79,13 +79,26 @@ describe('A pool of two sandboxes', () => {
     startIdle(mail);
     startIdle(photo);
     pool.take(photo);
-    pool.load(photo, 0);
+    pool.load(photo, 0, clock.monoMs());
     expect(states()).toEqual(['mail open', 'photo open']);
     changes = 0;
     clock.advance(keepIdleMs);
     expect(changes).toBe(1);
-    pool.load(photo, 0);
+    pool.load(photo, 0, clock.monoMs());
     expect(states()).toEqual(['mail closing', 'photo open']);
+  });
+
+  it('replaces a sandbox that is used again and again once a job has waited for a second', () => {
+    const used = startIdle(mail);
+    startIdle(photo);
+    pool.take(photo);
+    const sinceMs = clock.monoMs();
+    for (const expected of ['open', 'closing']) {
+      clock.advance(keepIdleMs / 2);
+      pool.rest(pool.take(mail)!);
+      pool.load(photo, 0, sinceMs);
+      expect(used.state).toBe(expected);
+    }
   });
 
   it('lets a replaced sandbox write its output for the grace period', () => {
