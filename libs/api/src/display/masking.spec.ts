@@ -48,7 +48,7 @@ describe('maskText', () => {
 
   it.each([
     'key=7.csv max_tokens=5 bypass=1',
-    'Response: {"password":"tooShort"}',
+    'Response: {"password":["must be longer"]}',
     'duplicate key: 5',
     'Basic authentication failed',
     'https://example.org:8080/?author=me&keyword=x',

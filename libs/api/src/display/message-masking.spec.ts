@@ -7,6 +7,15 @@ it.each([
   ['failed (HTTP://ada:pw@a.org:81/x), twice', 'failed (HTTP://ada:[secret]@a.org:81/[secret]), twice'],
   ['{"url":"https://a.org/x","b":"\\"https://a.org/y\\""}', '{"url":"https://a.org/[secret]","b":"\\"https://a.org/[secret]\\""}'],
   ['the response was 404: <p>Cannot POST /hooks/x</p> text/html', 'the response was 404: <p>Cannot POST /[secret]</p> text/html'],
+  ['closed wss://a.org/v3/x', 'closed wss://a.org/[secret]'],
+  [String.raw`{"url":"https:\/\/a.org\/hooks\/x"}`, String.raw`{"url":"https:\/\/a.org/[secret]"}`],
+  [
+    String.raw`sent {"user":"ada","password":"a\"b c","client_secret": "d"}`,
+    'sent {"user":"ada","password":"[secret]","client_secret": "[secret]"}',
+  ],
+  [String.raw`sent "{\"password\":\"a\",\"n\":1}"`, String.raw`sent "{\"password\":\"[secret]\",\"n\":1}"`],
+  ["sent { pwd: 'a', user: 'ada',\n    token: 'b' }", "sent { pwd: '[secret]', user: 'ada',\n    token: '[secret]' }"],
+  [`Unexpected token: '<' in {"password":"","tokens":"3"}`, `Unexpected token: '<' in {"password":"","tokens":"3"}`],
   ['https://a.org/ at file:///app/a.js:1:2 in /tmp/a', 'https://a.org/ at file:///app/a.js:1:2 in /tmp/a'],
 ])('masks %s for a reader, and changes nothing the second time', (text, expected) => {
   expect([maskMessage(text), maskMessage(expected)]).toEqual([expected, expected]);
@@ -15,11 +24,13 @@ it.each([
 it.each([
   ['https://a.org/services/T01/aB3dE5gH7jK9mN1pQ3sT5vW7', 'https://a.org/services/T01/[secret]'],
   ['https://a.org/bot123456:AAHdqTcvCH1vGWJxf/sendMessage', 'https://a.org/[secret]/sendMessage'],
+  ['wss://a.org/aB3dE5gH7jK9mN1pQ3sT5vW7', 'wss://a.org/[secret]'],
+  ['404: Cannot POST /aB3dE5gH7jK9mN1pQ3sT5vW7', '404: Cannot POST /[secret]'],
   ['https://a.org/orders/0b0e7a52-3f1c-4d5e-9a77-1c2d3e4f5a6b/ListAllShippingAddresses', undefined],
 ])('masks only a long, random segment of %s in log output', (url, expected = url) => {
   expect(maskText(url)).toBe(expected);
 });
 
-it.each(['aB3', 'a/', 'http://', '.', 'the response was 1: '])('masks a URL with megabytes of %s', (part) => {
+it.each(['aB3', 'a/', 'http://', '.', 'the response was 1: ', '"pwd":"', ', ', '{"a'])('masks a URL with megabytes of %s', (part) => {
   expect(maskMessage(`https://a.org/x${part.repeat(2 ** 21 / part.length)}`)).toMatch(/^https:\/\/a.org\/\[secret]/);
 });

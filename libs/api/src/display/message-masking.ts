@@ -2,7 +2,7 @@
 import { MASK, maskText, maskValue } from './masking.js';
 
 /** Punctuation at the end belongs to the sentence, and a backslash there escapes a quote. */
-const URL_WITH_PATH = /(https?:\/\/[^\s/"']*)\/[^\s"']*[^\s"'\\:;,.)]/gi;
+const URL_WITH_PATH = /((?:http|ws)s?:\\?\/\\?\/[^\s/\\"']*)\\?\/[^\s"']*[^\s"'\\:;,.)]/gi;
 /** The error of an `http` job quotes the response, in which a server can repeat the path alone, as in `Cannot POST /hooks/a1`. */
 const QUOTED_RESPONSE = /\bthe response was \d+: .*/g;
 const BARE_PATH = /(?<![\w<:/])\/[^\s"'<>]+/g;
