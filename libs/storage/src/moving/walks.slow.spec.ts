@@ -38,6 +38,11 @@ describePlaces('A random walk whose jobs keep moving', (places) => {
     const next = async (): Promise<string> => {
       const kind = walk.random.weighted({ ...CLEAN_UP_WEIGHTS, crash: 0, reopen: 0 });
       if (++steps % STEPS_BETWEEN_MOVES > 0) return `${kind} ${await CLEAN_UP_STEPS[kind](walk)}`;
+      // A move can stop a wait for other jobs early, in an order that the model does not predict (R22).
+      for (const { id } of walk.model.jobs.filter(({ forOthers, waitsFor }) => forOthers && waitsFor === 'children')) {
+        walk.model.promote(id);
+        walk.model.observe(await bench.adapter.promote(id));
+      }
       await CLEAN_UP_STEPS.reopen(walk);
       walk.model.move(bench.adapter.capabilities);
       await bench.checkInvariants();
