@@ -134,7 +134,9 @@ describePostgres('a step with its own attempts that completes in a transaction',
   it('does not win a race with a value that it has rolled back, in any delivery', async () => {
     const winners = new Set<unknown>();
     const job = await finish(async (ctx) => {
-      winners.add(await Promise.race([book(ctx, 'air', [rollBack, commit]), book(ctx, 'sea', [commit])]));
+      const air = book(ctx, 'air', [rollBack, commit]);
+      winners.add(await Promise.race([air, book(ctx, 'sea', [commit])]));
+      await air;
       await ctx.sleep('replay', 20);
     });
     expect([job.state, ...winners]).toEqual(['done', 'sea 1']);
