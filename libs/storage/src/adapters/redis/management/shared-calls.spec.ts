@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { StorageAdapter } from '../../../contract/index.js';
+import { LIMITS, type StorageAdapter } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { add, newJob, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
@@ -94,6 +94,46 @@ describeRedis('concurrent calls on Redis', () => {
     await damage('bad');
     const outcomes = await Promise.allSettled([getAll([id, id]), adapter.get('bad'), adapter.get(id)]);
     expect(outcomes).toMatchObject([{}, { reason: { code: 'storage_unavailable' } }, { value: { id } }]);
+  });
+
+  describe('for saved values', () => {
+    const steps = (id: string) => adapter.saved(id, { of: 'steps', maxBytes: LIMITS.largeSavedBytes });
+
+    /** Each job gets three steps and a signal, which contain its id and have this size. */
+    async function started(sizes: number[]): Promise<string[]> {
+      await fill(sizes.length);
+      const jobs = await adapter.claim({ queue: newJob().queue, limit: sizes.length, owner: 'spec', leaseMs: 60_000 });
+      for (const [i, job] of jobs.entries()) {
+        await Promise.all(['a', 'b', 'c'].map((name) => adapter.save(job, name, job.id.padEnd(sizes[i]!, name))));
+        await adapter.signal(job.id, 'go', JSON.stringify(job.id));
+      }
+      return jobs.map(({ id }) => id);
+    }
+
+    it.each([
+      ['steps', steps],
+      ['signals', (id: string) => adapter.signals(id, { name: 'go' })],
+    ])('read the %s of 64 jobs in one script call', async (_, read: (id: string) => Promise<unknown>) => {
+      const ids = [...(await started(Array<number>(63).fill(0))), 'missing'];
+      const separate: unknown[] = [];
+      for (const id of ids) separate.push(await read(id));
+      expect(await count('evalsha', async () => expect(await Promise.all(ids.map(read))).toEqual(separate))).toBeLessThanOrEqual(2);
+    });
+
+    it('return the same pages behind huge jobs', async () => {
+      const ids = await started([0, 300_000, 0, 1_000_000, 200_000, 0]);
+      const separate: unknown[] = [];
+      for (const id of ids) separate.push(await steps(id));
+      expect(await Promise.all([...ids, ...ids].map(steps))).toEqual([...separate, ...separate]);
+    });
+
+    it('fail only for a damaged job, and finish if the storage is closed at once', async () => {
+      const [id] = await started([0]);
+      await damage('bad');
+      const outcomes = await Promise.allSettled([steps(id!), steps('bad'), steps(id!), adapter.close()]);
+      const whole = { value: { values: [{ name: 'a' }, { name: 'b' }, { name: 'c' }] } };
+      expect(outcomes).toMatchObject([whole, { reason: { code: 'storage_unavailable' } }, whole, { status: 'fulfilled' }]);
+    });
   });
 
   it('share the index writes of jobs without a group or parent', async () => {
