@@ -1,0 +1,3 @@
+// orchd calls `handle`, and BullMQ calls the default export.
+export function handle() {}
+export default handle;
