@@ -1,5 +1,6 @@
 import { jest } from '@jest/globals';
 import { JobSuspended, type CancelContext, type WorkflowContext } from '../handler/durable-context.js';
+import { ChildStore } from '../worker-pool/durable/child-store.js';
 import { HOUR, latch, Workflow } from '../worker-pool/durable/workflow.fixture.js';
 import { turns, until } from '../worker-pool/pool.fixture.js';
 
@@ -15,6 +16,7 @@ beforeEach(async () => {
   [w, latches, started] = [await Workflow.create(), new Map(), []];
 });
 afterEach(() => {
+  jest.restoreAllMocks();
   for (const { open } of latches.values()) open();
   return w.f.close();
 });
@@ -69,6 +71,17 @@ async function expectWinner(winners: unknown[], winner: unknown): Promise<void> 
   expect(winners.length).toBeGreaterThan(2);
   expect(winners).toEqual(winners.map(() => winner));
 }
+
+it('children beat a later signal, although the delivery that enqueued them stopped before its first look', async () => {
+  w.f.registry.register('child', () => 'child');
+  jest.spyOn(ChildStore.prototype, 'hasOpen').mockRejectedValueOnce(new Error('crash'));
+  const winners = await race((ctx) => Promise.race([ctx.children('c', [{ type: 'child' }]).results(), signal(ctx, 'stop')]));
+  await until(async () => (await w.f.queue.get(w.id))!.childCounts?.done === 1, 'the child');
+  expect(await w.settled()).toMatchObject({ attempts: 1 });
+  w.f.clock.advance(1);
+  await w.f.queue.signal(w.id, 'stop');
+  await expectWinner(winners, ['child']);
+});
 
 describe('next to a running step', () => {
   it.each<[string, Program, Parameters<Workflow['make']>[0]]>([
