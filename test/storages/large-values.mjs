@@ -20,7 +20,7 @@ const HOUR = 3_600_000;
 const KINDS = {
   string: (bytes) => 'x'.repeat(bytes),
   objects: (bytes) => Array.from({ length: bytes / 20 }, (_, i) => ({ id: 100_000 + i, n: 1 })),
-  bytes: (bytes) => new Uint8Array(bytes / 12).fill(42),
+  bytes: (bytes) => new Uint8Array(Math.floor(bytes / 3)).fill(42),
 };
 
 const [path, kind, json] = process.argv.slice(2);
@@ -77,7 +77,8 @@ async function roundTrip(handler, count = 2) {
   const queue = await open({ handlers: { large: handler } });
   const payload = valueOf();
   const outcomes = await queue.enqueueMany(Array.from({ length: count }, () => ({ type: 'large', payload, maxAttempts: 1 })));
-  for (const { id } of outcomes) assert.ok(JSON.stringify(await queue.result(id)) === JSON.stringify(payload));
+  const expected = JSON.stringify(kind === 'bytes' ? Array.from(payload) : payload);
+  for (const { id } of outcomes) assert.ok(JSON.stringify(await queue.result(id)) === expected);
 }
 
 async function drain(handler) {
