@@ -20,7 +20,7 @@ const HOUR = 3_600_000;
 const KINDS = {
   string: (bytes) => 'x'.repeat(bytes),
   objects: (bytes) => Array.from({ length: bytes / 20 }, (_, i) => ({ id: 100_000 + i, n: 1 })),
-  bytes: (bytes) => new Uint8Array(Math.floor(bytes / 3)).fill(42),
+  bytes: (bytes) => new Uint8Array(bytes / 5).fill(200),
 };
 
 const [path, kind, json] = process.argv.slice(2);
