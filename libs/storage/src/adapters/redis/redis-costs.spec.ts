@@ -66,6 +66,26 @@ describeRedis('the work that calls cause in Redis', () => {
     expect(await list({})).toEqual(ids);
   });
 
+  it.each([
+    [['ready'], ['cancelled', 'delayed']],
+    [['delayed'], ['cancelled', 'ready']],
+    [['ready', 'cancelled'], ['delayed']],
+    [['delayed', 'cancelled'], ['ready']],
+  ] as const)('does not include a read of each job when %j are listed behind %j', async (states, others) => {
+    const fillWith = async (state: string): Promise<string[]> => {
+      const fields = { delayMs: state === 'delayed' ? LEASE_MS : 0 };
+      const ids = [...(await fill(600, fields)), ...(await fill(600, fields))].map(({ id }) => id);
+      if (state === 'cancelled') await Promise.all(ids.map((id) => adapter.cancel(id)));
+      return ids;
+    };
+    for (const state of others) await fillWith(state);
+    const ids: string[] = [];
+    for (const state of states) ids.push(...(await fillWith(state)));
+    await reset();
+    expect((await adapter.list({ states, limit: 5 })).jobs.map(({ id }) => id)).toEqual(ids.slice(0, 5));
+    expect(await stat('cmdstat_hmget:calls=')).toBeLessThan(200);
+  });
+
   it.each([undefined, 'ready', 'delayed'] as const)('stops at beforeId in a listing of the state %s', async (state) => {
     const delayMs = state === 'delayed' ? LEASE_MS : 0;
     await adapter.enqueue(['a:1', 'a:Z', 'a:a'].map((id) => newJob({ id, delayMs })));

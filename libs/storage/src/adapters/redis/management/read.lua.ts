@@ -147,13 +147,16 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
 `,
 );
 
+/** A step of a listing reads this many jobs in vain before it checks the states of many ids at once, which a dense page does not need. */
+const MISSES_BEFORE_SETS = 50;
+
 /**
  * Performs one step of a listing.
  *
  * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the states, queue and type
  *   (empty for any), the fields to omit as in `get`, the order, the upper bound of the ids and the range of creation times (empty
  *   for any), the kind of outline (empty for whole jobs), and pairs of a string field and a string that it must contain.
- * - Reads: the id index or the sorted set of the state, and the jobs.
+ * - Reads: the id index, the sorted sets of the states, and the jobs.
  * - Reply: the jobs, which are fewer if they are large, and the next cursor (empty at the end). An outline is a string (see `decodeOutline`).
  */
 export const list = script(
@@ -227,11 +230,26 @@ local function cursor_at(id)
   return string.format('%.0f:%s', tonumber(redis.call('ZSCORE', NS .. state, id)), id)
 end
 
+-- Returns by position whether the sets of the states rule out each of the next ids. That takes one command for each set.
+local function in_other_states(ids, first)
+  local function is_listed(name) return string.find(state, name, 1, true) ~= nil end
+  -- Ready and active jobs are in none of these sets.
+  local lists_others, last, scores, excluded = is_listed('ready') or is_listed('active'), math.min(first + 499, #ids), {}, {}
+  for _, name in ipairs({ 'delayed', 'done', 'dead', 'cancelled' }) do
+    if is_listed(name) ~= lists_others and redis.call('EXISTS', NS .. name) == 1 then
+      for at, score in ipairs(redis.call('ZMSCORE', NS .. name, unpack(ids, first, last))) do scores[at] = scores[at] or score end
+    end
+  end
+  for at = first, last do excluded[at] = (not scores[at - first + 1]) ~= lists_others end
+  return excluded
+end
+
 local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget, before_id ~= '' and before_id)
-local jobs, found = {}, false
-for _, id in ipairs(ids) do
+local jobs, found, excluded = {}, false, {}
+for at, id in ipairs(ids) do
   -- Matches tend to follow each other, so the rest of the outline is then read with the same command.
-  found = matches(id, found and outline ~= '' and #OUTLINE or 3)
+  if excluded[at] == nil and state ~= '' and at - #jobs > ${MISSES_BEFORE_SETS} then excluded = in_other_states(ids, at) end
+  found = not excluded[at] and matches(id, found and outline ~= '' and #OUTLINE or 3)
   local job = found and (outline ~= '' and outline_of(id, found) or charged_job_reply(id, omitted))
   if job then jobs[#jobs + 1] = job end
   if #jobs == limit or reply_bytes_left <= 0 then return { jobs, cursor_at(id) } end
