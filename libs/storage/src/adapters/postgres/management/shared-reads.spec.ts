@@ -52,7 +52,18 @@ describePostgres('concurrent reads of saved values', () => {
     expect(await statementsFor([...(await started([1, 1, 1, 1])), 'missing'], of)).toBe(1);
   });
 
-  it.each(['steps', 'open'] as const)('repeat only the read of a large page of %s', async (of) => {
-    expect(await statementsFor(await started([1, 40, 1, 1]), of)).toBe(2);
+  it('share one statement for a few pages of 400 kB', async () => {
+    expect(await statementsFor(await started([40, 40, 1]), 'steps')).toBe(1);
+  });
+
+  it.each(['steps', 'open'] as const)('repeat only the read of a large page of %s, and receive its rows once', async (of) => {
+    // The missing jobs reduce each call's part of the reply to less than 400 kB.
+    const ids = [...(await started([1, 40, 1, 1])), ...Array.from({ length: 100 }, (_, i) => `missing-${i}`)];
+    expect(await statementsFor(ids, of)).toBe(2);
+    const receive = jest.spyOn(pg.Connection.prototype, 'emit');
+    const pages = await Promise.all(ids.map((id) => adapter.saved(id, { of })));
+    const names = pages.flatMap(({ values }) => values.map(({ name }) => name));
+    const rows = receive.mock.calls.filter(([event]) => event === 'dataRow').map(([, row]) => (row as { fields: string[] }).fields);
+    expect(rows.filter((fields) => fields.some((field) => names.includes(field)))).toHaveLength(43);
   });
 });
