@@ -117,6 +117,26 @@ describePostgres('prepared statements, which keep their plans while the table gr
     expect(scans).toEqual(counting.flatMap((scan) => [`${scan} job_finished`, `${scan} job_dead`]));
   });
 
+  it('count the ready jobs of all queues without reading their rows', async () => {
+    const adapter = new PostgresStorageAdapter({ url: server.url(), schema: 'busy' });
+    await adapter.open();
+    await adapter.enqueue(Array.from({ length: 2000 }, (_, i) => ({ queue: `queue-${i % 20}`, type: 'noop', payload: '' })));
+    await adapter.close();
+    await server.do('VACUUM ANALYZE busy.job');
+    const client = new pg.Client(server.url());
+    await client.connect();
+    try {
+      await client.query(applySettings('session'));
+      const { rows } = await client.query<{ 'QUERY PLAN': [{ Plan: { 'Shared Hit Blocks': number; 'Shared Read Blocks': number } }] }>(
+        `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${inSchema(counter.COUNT_BUSY.text, 'busy')}`,
+      );
+      const { Plan: plan } = rows[0]!['QUERY PLAN'][0];
+      expect(plan['Shared Hit Blocks'] + plan['Shared Read Blocks']).toBeLessThan(100);
+    } finally {
+      await client.end();
+    }
+  });
+
   it.each([0, 20].flatMap((jobs) => [[jobs, false] as const, [jobs, true] as const]))(
     'read few rows in triggers and in reconcile() if those were planned with %d jobs (keepSlot: %s)',
     async (jobs, keepSlot) => {
