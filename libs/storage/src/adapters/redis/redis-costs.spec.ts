@@ -67,9 +67,7 @@ describeRedis('the work that calls cause in Redis', () => {
   });
 
   it.each([
-    [['ready'], ['cancelled', 'delayed']],
     [['delayed'], ['cancelled', 'ready']],
-    [['ready', 'cancelled'], ['delayed']],
     [['delayed', 'cancelled'], ['ready']],
   ] as const)('does not include a read of each job when %j are listed behind %j', async (states, others) => {
     const fillWith = async (state: string): Promise<string[]> => {
@@ -84,6 +82,13 @@ describeRedis('the work that calls cause in Redis', () => {
     await reset();
     expect((await adapter.list({ states, limit: 5 })).jobs.map(({ id }) => id)).toEqual(ids.slice(0, 5));
     expect(await stat('cmdstat_hmget:calls=')).toBeLessThan(200);
+  });
+
+  it('does not include a lookup in the set of a state if only another filter rejects the jobs', async () => {
+    for (let i = 0; i < 2; i++) await fill(600, { delayMs: LEASE_MS });
+    await reset();
+    expect((await adapter.list({ state: 'delayed', type: 'other' })).jobs).toEqual([]);
+    expect(await stat('cmdstat_zmscore:calls=')).toBe(0);
   });
 
   it.each([undefined, 'ready', 'delayed'] as const)('stops at beforeId in a listing of the state %s', async (state) => {

@@ -52,6 +52,10 @@ describePostgres('concurrent reads of saved values', () => {
     expect(await statementsFor([...(await started([1, 1, 1, 1])), 'missing'], of)).toBe(1);
   });
 
+  it('repeat the read of a page with many steps', async () => {
+    expect(await statementsFor(await started([64, 65, 200]), 'steps')).toBe(3);
+  });
+
   it('share one statement for a few pages of 400 kB', async () => {
     expect(await statementsFor(await started([40, 40, 1]), 'steps')).toBe(1);
   });

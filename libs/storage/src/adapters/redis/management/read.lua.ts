@@ -147,7 +147,7 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
 `,
 );
 
-/** A step of a listing reads this many jobs in vain before it checks the states of many ids at once, which a dense page does not need. */
+/** A step of a listing reads this many jobs in other states before it checks many ids at once, which a dense page does not need. */
 const MISSES_BEFORE_SETS = 50;
 
 /**
@@ -182,6 +182,8 @@ local is_filtered_by_options = queue ~= '' or type_name ~= ''
 local is_filtered_by_fields = state ~= '' or is_filtered_by_options or created_from or outline ~= ''
 if not is_filtered_by_fields and not ARGV[13] then budget = math.min(budget, limit) end
 
+local state_misses = 0
+
 -- Returns a true value if the job matches. If it has read any of the fields, it returns their values.
 local function matches(id, field_count)
   for at = 13, #ARGV, 2 do
@@ -189,7 +191,11 @@ local function matches(id, field_count)
   end
   if not is_filtered_by_fields then return true end
   local found = redis.call('HMGET', JOB .. id, unpack(OUTLINE, 1, field_count))
-  if not found[2] or state ~= '' and not string.find(state, found[1] or 'ready', 1, true) then return false end
+  if not found[2] then return false end
+  if state ~= '' and not string.find(state, found[1] or 'ready', 1, true) then
+    state_misses = state_misses + 1
+    return false
+  end
   local created = created_from and tonumber(found[3] or string.match(found[2], '^%d+'))
   if created and (created < created_from or created >= created_before) then return false end
   local options = is_filtered_by_options and options_of(JOB .. id, found[2])
@@ -230,25 +236,23 @@ local function cursor_at(id)
   return string.format('%.0f:%s', tonumber(redis.call('ZSCORE', NS .. state, id)), id)
 end
 
--- Returns by position whether the sets of the states rule out each of the next ids. That takes one command for each set.
+-- Returns by position whether each of the next ids is missing from the sets of the listed states. That takes one command for each set.
 local function in_other_states(ids, first)
-  local function is_listed(name) return string.find(state, name, 1, true) ~= nil end
-  -- Ready and active jobs are in none of these sets.
-  local lists_others, last, scores, excluded = is_listed('ready') or is_listed('active'), math.min(first + 499, #ids), {}, {}
-  for _, name in ipairs({ 'delayed', 'done', 'dead', 'cancelled' }) do
-    if is_listed(name) ~= lists_others and redis.call('EXISTS', NS .. name) == 1 then
-      for at, score in ipairs(redis.call('ZMSCORE', NS .. name, unpack(ids, first, last))) do scores[at] = scores[at] or score end
+  local last, excluded = math.min(first + 499, #ids), {}
+  for name in string.gmatch(state, '%a+') do
+    for at, score in ipairs(redis.call('ZMSCORE', NS .. name, unpack(ids, first, last))) do
+      excluded[first + at - 1] = not score and excluded[first + at - 1] ~= false
     end
   end
-  for at = first, last do excluded[at] = (not scores[at - first + 1]) ~= lists_others end
   return excluded
 end
+local have_sets = not string.find(state, 'ready', 1, true) and not string.find(state, 'active', 1, true)
 
 local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[order](cursor, budget, before_id ~= '' and before_id)
 local jobs, found, excluded = {}, false, {}
 for at, id in ipairs(ids) do
   -- Matches tend to follow each other, so the rest of the outline is then read with the same command.
-  if excluded[at] == nil and state ~= '' and at - #jobs > ${MISSES_BEFORE_SETS} then excluded = in_other_states(ids, at) end
+  if have_sets and state_misses > ${MISSES_BEFORE_SETS} and excluded[at] == nil then excluded = in_other_states(ids, at) end
   found = not excluded[at] and matches(id, found and outline ~= '' and #OUTLINE or 3)
   local job = found and (outline ~= '' and outline_of(id, found) or charged_job_reply(id, omitted))
   if job then jobs[#jobs + 1] = job end

@@ -120,6 +120,17 @@ describeRedis('concurrent calls on Redis', () => {
       expect(await count('evalsha', async () => expect(await Promise.all(ids.map(read))).toEqual(separate))).toBeLessThanOrEqual(2);
     });
 
+    it.each([
+      ['steps', (id: string) => adapter.saved(id, { of: 'steps', limit: 1000 })],
+      ['signals', (id: string) => adapter.signals(id, { name: 'other' })],
+    ])('do not block the server with the %s of many jobs that have hundreds', async (_, read: (id: string) => Promise<unknown>) => {
+      await fill(12);
+      const jobs = await adapter.claim({ queue: newJob().queue, limit: 12, owner: 'spec', leaseMs: 60_000 });
+      const names = Array.from({ length: 400 }, (_, i) => `name-${i}`);
+      await Promise.all(jobs.flatMap((job) => names.flatMap((name) => [adapter.save(job, name, '1'), adapter.signal(job.id, name, '1')])));
+      expect(await count('evalsha', () => Promise.all(jobs.map(({ id }) => read(id))))).toBeGreaterThanOrEqual(4);
+    });
+
     it('return the same pages behind huge jobs', async () => {
       const ids = await started([0, 300_000, 0, 1_000_000, 200_000, 0]);
       const separate: unknown[] = [];
