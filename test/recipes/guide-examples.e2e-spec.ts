@@ -26,7 +26,7 @@ async function open(options: testing.TestQueueOptions): Promise<testing.TestQueu
 }
 
 const imports = { orchd: { ...orchd, createQueue: open }, 'orchd/otel': otel, 'orchd/testing': testing, 'node:assert': assert };
-const section = (page: string, heading: string): Guide => new Guide(`guides/${page}.md`).section(heading);
+const section = (page: string, heading: string): Guide => new Guide(`${page}.md`).section(heading);
 
 /** Runs the first block under a heading, in either language, and resolves with its top-level constants. */
 function run<T>(page: string, heading: string, variables: object = {}): Promise<T> {
@@ -36,8 +36,8 @@ function run<T>(page: string, heading: string, variables: object = {}): Promise<
 
 it('checks what was enqueued, and fails if that is another payload', async () => {
   const sendMail = orchd.defineJob('mail.send');
-  await run('testing', 'Checking what your code enqueues', { sendMail });
-  const example = section('testing', 'Checking what your code enqueues');
+  await run('guides/testing', 'Checking what your code enqueues', { sendMail });
+  const example = section('guides/testing', 'Checking what your code enqueues');
   const wrong = new Guide('a changed example', example.text.replace('ada@', 'grace@'));
   const tracked = { ...imports, 'orchd/testing': { createTestQueue: () => open({}) } };
   await expect(wrong.block(0, tracked, { sendMail })).rejects.toThrow('grace@');
@@ -47,18 +47,18 @@ it('sends a signal to a waiting job in a test', async () => {
   const review = orchd.defineJob('review').handler((_job, ctx) => ctx.waitForSignal('approval', { timeoutMs: 1000 }));
   const queue = await open({ handlers: [review] });
   const { id } = await queue.enqueue({ type: 'review' });
-  expect(await run('testing', 'Sleeps and signals', { queue, id })).toMatchObject({ job: { result: { value: { by: 'ada' } } } });
+  expect(await run('reference/testing', 'Sleeps and signals', { queue, id })).toMatchObject({ job: { result: { value: { by: 'ada' } } } });
 });
 
 it('calls a handler with a mock context', async () => {
   const handler = orchd.defineJob<{ to: string }>('mail.send').handler(({ payload }, { attempt }) => [payload.to, attempt]);
-  expect(await run('testing', 'Mocks', { handler })).toMatchObject({ result: ['ada@example.org', 2] });
+  expect(await run('reference/testing', 'Mocks', { handler })).toMatchObject({ result: ['ada@example.org', 2] });
 });
 
 it("gives a job its queue's defaults, and changes the queue's workers", async () => {
   const handlers = { 'mail.send': () => undefined };
-  const { queue } = await run<{ queue: testing.TestQueue }>('workers', 'Defaults per queue', { handlers });
-  await new Guide('reference/handlers.md').section('Changing workers at run time').block(0, {}, { queue });
+  const { queue } = await run<{ queue: testing.TestQueue }>('reference/handlers', 'Defaults per queue', { handlers });
+  await section('reference/handlers', 'Changing workers at run time').block(0, {}, { queue });
   const { id } = await queue.enqueue({ type: 'mail.send', queue: 'mail' });
   expect(await queue.get(id)).toMatchObject({ state: 'ready', maxAttempts: 3 });
   queue.setWorkers('mail', 1);
@@ -70,7 +70,7 @@ it('keeps a queue paused across a restart, until the pause expires', async () =>
   const options = { dataDir: services.folder(), log, clock, queues: { default: 1, mail: 1 }, handlers: { send, other: () => undefined } };
   const first = await orchd.createQueue(options);
   queues.push(first);
-  await run('workers', 'Pausing a queue temporarily, and resuming it', { queue: first });
+  await run('guides/workers', 'Pausing a queue temporarily, and resuming it', { queue: first });
   const { id } = await first.enqueue({ type: 'send', queue: 'mail' });
   await first.close();
 
@@ -91,7 +91,7 @@ it('stops a long job in a shutdown, and the next process finishes it without usi
     closed ??= first.close();
     await Promise.resolve();
   }
-  const { handler } = await run<{ handler: never }>('workers', 'Stopping a long job early', { importUnlessPresent });
+  const { handler } = await run<{ handler: never }>('guides/workers', 'Stopping a long job early', { importUnlessPresent });
   const first = await orchd.createQueue({ dataDir, log, handlers: [handler] });
   const { id } = await first.enqueue({ type: 'rows.import', payload: ['a', 'b'] });
   await eventually('the shutdown to start', () => closed !== undefined);
@@ -108,7 +108,7 @@ it('fails only the job that made the call for its batch throw', async () => {
   const indexAll = jest.fn((ids: string[]) =>
     ids.includes('bad') ? Promise.reject(new Error('rejected')) : Promise.resolve(new Response()),
   );
-  const fallback = section('batches', 'Outcomes');
+  const fallback = section('guides/batches', 'Outcomes');
   const { handler } = await fallback.block<{ handler: never }>(1, imports, { indexAll });
   const queue = await open({ handlers: [handler] });
   await queue.enqueueMany(['good', 'bad'].map((id) => ({ id, type: 'page.index', payload: { id }, maxAttempts: 1 })));
@@ -121,7 +121,7 @@ it('fails only the job that made the call for its batch throw', async () => {
 });
 
 it('sends progress and a message to a watcher', async () => {
-  const report = (_job: orchd.Job, ctx: orchd.JobContext) => run('live-events', 'Sending progress and messages', { ctx });
+  const report = (_job: orchd.Job, ctx: orchd.JobContext) => run('guides/live-events', 'Sending progress and messages', { ctx });
   const queue = await open({ handlers: { report } });
   const { id } = await queue.enqueue({ type: 'report', delayMs: 1000 });
   const messages: unknown[] = [];
@@ -134,7 +134,7 @@ it('sends progress and a message to a watcher', async () => {
 it('continues the trace of the selected type only', async () => {
   const exporter = new InMemorySpanExporter();
   new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
-  const { middleware } = await run<{ middleware: [] }>('tracing', 'One trace per attempt');
+  const { middleware } = await run<{ middleware: [] }>('guides/tracing', 'One trace per attempt');
   const handlers = { 'mail.send': () => undefined, report: () => undefined };
   const queue = await open({ handlers, middleware, enqueueMiddleware: [otel.traceEnqueue()] });
   await queue.enqueue({ type: 'mail.send' });
@@ -148,7 +148,7 @@ it('continues the trace of the selected type only', async () => {
 });
 
 it('rejects a call if one of its jobs has no tenant, but allows an update', async () => {
-  const { requireTenant } = await run<{ requireTenant: never }>('middleware', 'Around enqueue');
+  const { requireTenant } = await run<{ requireTenant: never }>('guides/middleware', 'Around enqueue');
   const queue = await open({ enqueueMiddleware: [requireTenant] });
   const request = { type: 'report', meta: { tenant: 'acme' } };
   await expect(queue.enqueueMany([request, { type: 'report' }])).rejects.toThrow('no tenant');
@@ -159,7 +159,7 @@ it('rejects a call if one of its jobs has no tenant, but allows an update', asyn
 
 it('debounces the edits of a document', async () => {
   const queue = await open({});
-  for (let edit = 0; edit < 2; edit++) await run('unique-jobs', 'Debouncing', { queue });
+  for (let edit = 0; edit < 2; edit++) await run('guides/unique-jobs', 'Debouncing', { queue });
   expect((await queue.list()).jobs).toMatchObject([{ state: 'delayed' }]);
 });
 
@@ -167,12 +167,12 @@ it('serves the API without a framework to callers with the token, and closes wit
   const host = new HostApplication();
   const headers = { authorization: 'Bearer not-a-word-of-any-language' };
   const setToken = `process.env.ORCHD_API_TOKEN = '${headers.authorization.slice('Bearer '.length)}';`;
-  await host.start(setToken + section('http', 'Without a framework').source());
+  await host.start(setToken + section('guides/http', 'Without a framework').source());
   try {
     const { id } = await host.evaluate<{ id: string }>(`queue.enqueue({ type: 'hello', delayMs: 3_600_000 })`);
     expect((await host.call('GET', `/jobs/${id}`)).status).toBe(401);
     const stream = await host.fetch(`/jobs/${id}/events`, '', { headers });
-    await host.evaluate(`(async () => { ${section('http', 'Shutting down').source(0, 'js')} })()`);
+    await host.evaluate(`(async () => { ${section('guides/http', 'Shutting down').source(0, 'js')} })()`);
     expect(await stream.text()).toContain('delayed');
     await expect(host.call('GET', '/stats')).rejects.toThrow();
   } finally {
@@ -189,7 +189,7 @@ describePostgres('the statement that enqueues a job for each row', () => {
       queues.push(queue);
       await client.connect();
       await client.query('CREATE TABLE orders AS SELECT generate_series(1, 3) AS id');
-      for (let turn = 0; turn < 2; turn++) await client.query(section('sql-enqueue', 'Repeated calls').source(0, 'sql'));
+      for (let turn = 0; turn < 2; turn++) await client.query(section('guides/sql-enqueue', 'Repeated calls').source(0, 'sql'));
       expect((await queue.list()).jobs.map(({ payload }) => payload).toSorted()).toEqual([1, 2, 3]);
       await queue.close();
     } finally {
