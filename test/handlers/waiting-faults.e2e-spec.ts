@@ -1,4 +1,4 @@
-// The promises of docs/guides/waiting.md that need real servers: restarts, takeovers, tokens, poolers and transactions.
+// The manual's promises about waiting that need real servers: restarts, takeovers, tokens, poolers and transactions.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { createQueue, type CreateQueueOptions, type WorkflowContext, type Job, type Queue, type StorageSettings } from 'orchd';
 import { migrate } from 'orchd/storage/migration';

@@ -111,7 +111,7 @@ it('a search finds the job that awaits a retry, with its error', async () => {
 
 it('a queue with its own retention does not stop the jobs of the default queue', async () => {
   const createQueue = jest.fn(open);
-  await new Guide('guides/retention.md')
+  await new Guide('reference/jobs.md')
     .section('Retention per queue')
     .block(0, { orchd: { createQueue } }, { handlers: { mail: () => 'sent' } });
   const queue = (await createQueue.mock.results[0]!.value) as TestQueue;
