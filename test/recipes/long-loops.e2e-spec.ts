@@ -8,7 +8,7 @@ import { createTestQueue } from 'orchd/testing';
 import { Guide } from '../harness/guide.js';
 import { ServiceFixture } from '../harness/index.js';
 
-const section = new Guide('guides/long-workflows.md').section('Continuing in a new job');
+const section = new Guide('reference/steps.md').section('Continuing in a new job');
 const ROUNDS = Number(section.quote(/round < (\d+)/));
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 const services = new ServiceFixture();

@@ -5,7 +5,7 @@ import { createTestQueue, type TestQueue } from 'orchd/testing';
 import { Guide } from '../harness/guide.js';
 
 const HOUR = 3_600_000;
-const guide = new Guide('guides/children.md');
+const guide = new Guide('reference/waits.md');
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 let queue: TestQueue;
 afterEach(() => queue.close());
