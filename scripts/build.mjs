@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { digestOf, digestOfCompiledLibs, LIBS_STAMP } from './build-stamp.mjs';
+import { MANUAL_INDEXES } from './package/llms.mjs';
 import { root } from './run.mjs';
 
 process.chdir(root);
@@ -15,7 +16,7 @@ const PROJECTS = JSON.parse(readFileSync('tsconfig.build.json', 'utf8')).referen
 const INPUTS = [
   ...PROJECTS,
   'scripts',
-  'docs/README.md',
+  ...MANUAL_INDEXES,
   'LICENSE',
   'package.json',
   'package-lock.json',

@@ -41,15 +41,13 @@ const slugify = (title) =>
 /** Each heading of the manual's index becomes a group of the pages that it lists. */
 function sidebar() {
   const sections = read('docs/README.md').split(/^##+ /m).slice(1);
-  const groups = sections.map((section, index) => ({
+  return sections.map((section) => ({
     text: section.split('\n')[0],
-    collapsed: index > 0,
     items: Array.from(section.matchAll(/\]\(([^):]+\.md)\)/g), ([, link]) => {
       const page = posix.join('docs', link);
       return { text: /^# (.+)/m.exec(read(page))[1].replaceAll('`', ''), link: `/${readmeToIndex(page)}` };
     }),
   }));
-  return groups.filter(({ items }) => items.length > 0);
 }
 
 /** A directory leads to its README. A source file leads to a `.txt` copy, which browsers display instead of downloading. */

@@ -217,7 +217,7 @@ describe('an outage of the storage', () => {
   const { periodSeconds, failureThreshold } = workload('Deployment').spec.template.spec.containers[0].readinessProbe;
   /** The first probe can fail as soon as the outage starts. */
   const toleratedS = (threshold: number) => (threshold - 1) * periodSeconds;
-  const advised = (pattern: RegExp) => Number(new Guide('operations/production.md').section('Settings by task').quote(pattern));
+  const advised = (pattern: RegExp) => Number(new Guide('reference/deployments.md').section('Settings by task').quote(pattern));
   const failoverS = advised(/--outage-wait-ms (\d+)m\b/) * 60;
 
   it('leaves the pods ready while calls wait', () => {

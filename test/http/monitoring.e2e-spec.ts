@@ -91,7 +91,7 @@ describeWith([command('promtool')], 'the bundled Prometheus configuration', () =
   });
 
   it('gives autoscalers a query that counts each job once, is 0 for an idle queue, and is empty in an outage', () => {
-    const [expr] = /sum\(max by \(state\).*/.exec(read('docs/operations/monitoring.md'))!;
+    const [expr] = /sum\(max by \(state\).*/.exec(read('docs/reference/metrics.md'))!;
     const series: Record<string, string> = {};
     for (const instance of ['a', 'b']) {
       series[`orchd_jobs{instance="${instance}"}`] = '7 0 stale';

@@ -68,7 +68,7 @@ describe('the package, installed from its tarball', () => {
         join(dirname(page), file!),
       );
     const pages = linksOf('llms.txt');
-    expect(pages).toContain('docs/guides/unique-jobs.md');
+    expect(pages).toEqual(expect.arrayContaining(['docs/guides/unique-jobs.md', 'docs/operations/outages.md']));
     expect(files).toEqual(expect.arrayContaining(pages));
     const links = files.filter((file) => file.endsWith('.md')).flatMap((page) => linksOf(page).map((target) => ({ page, target })));
     expect(links.filter(({ target }) => !existsSync(join(app.orchd, target)))).toEqual([]);

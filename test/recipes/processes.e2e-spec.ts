@@ -179,7 +179,7 @@ describe('the recipe for exiting after a storage failure', () => {
       const imports = [StorageModule.forRoot(), QueueModule.forRoot(), WorkerPoolModule.forRoot()];
       const app = await NestFactory.createApplicationContext({ module: AppModule, imports }, { logger: false });
       app.enableShutdownHooks();
-      ${new Guide('storages/wal.md').section('Failures').source()}
+      ${new Guide('operations/outages.md').section('Failures of the write-ahead log').source()}
       log('started');`,
       { ORCHD_DATA_DIR: dataDir },
     );

@@ -48,7 +48,7 @@ describe('restoring a backup', () => {
 
 describe('scaling workers to zero', () => {
   it('keeps a worker while the only job is running', async () => {
-    const advice = new Guide('operations/monitoring.md').section('Scaling to zero').quote(/scale workers to zero ([^.]+)/);
+    const advice = new Guide('reference/metrics.md').section('Scaling to zero').quote(/scale workers to zero ([^.]+)/);
     const service = await orchd.start({ storage: 'memory', flags: ['--remote-types', 'export'] });
     await service.post('/jobs', { type: 'export' });
     expect((await service.post('/work/claim', { lease_ms: 600_000 })).body).toMatchObject({ jobs: [{ type: 'export' }] });
@@ -66,7 +66,7 @@ describeWith([REDIS], 'health checks', () => {
   it("the image's check waits for the storage to open, and no advised check fails in an outage", async () => {
     const command = JSON.parse(new Guide('../Dockerfile').quote(/^HEALTHCHECK [^]*?CMD (.*)$/m)) as string[];
     const routes = [/ECS:\*\* Use `(.*?)`/, /Terminus:\*\* Use `(.*?)`/].map((advice) =>
-      new Guide('operations/deploying.md').section('Health checks').quote(advice),
+      new Guide('reference/deployments.md').section('Health checks').quote(advice),
     );
     await redis.server.kill();
     const flags = ['--port', '0', '--storage', 'redis', '--redis-url', redis.server.url, '--api-token', 'the-check-has-no-token'];
