@@ -1,7 +1,8 @@
 import { expect, it } from '@jest/globals';
 import type { AuditDto, BulkStepDto } from 'orchd/api';
+import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { describeServices } from '../harness/every-storage.js';
-import { ServiceFixture } from '../harness/index.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
 
 const orchd = new ServiceFixture();
 
@@ -28,5 +29,24 @@ describeServices((place) => {
       expect(JSON.stringify(entries)).toContain('password:[secret]');
       expect(service.stdout + service.stderr).not.toContain('hunter2');
     }
+  });
+
+  describeWith([CHROMIUM], 'the audit page', () => {
+    const { open } = new BrowserFixture();
+
+    it('words the changes that another service has made', async () => {
+      const { storage, flags = [] } = place();
+      const start = () => orchd.start({ storage, flags: [...flags, '--role', 'api'] });
+      const first = await start();
+      const second = storage === 'wal' ? first : await start();
+      await first.call('PUT', '/queues/video/groups/override?key=acme', { json: { limit: 27, rate: { jobs: 5, per_ms: 60_000 } } });
+      await first.post('/queues/bulk/pause?for_ms=900000');
+      const { page } = await open(`${second.url}/dashboard#/audit`);
+      await page.locator('table.cards').waitFor();
+      expect((await page.locator('table.cards tbody th').allInnerTexts()).slice(0, 2).map((text) => text.replace(/\s+/g, ' '))).toEqual([
+        'Pause the queue bulk for=15m',
+        'Override a group in video key=acme limit=27 rate=5/1m',
+      ]);
+    });
   });
 });

@@ -47,6 +47,41 @@ describeWith([CHROMIUM], 'a dashboard whose caller changes', () => {
     expect(await page.content()).not.toContain(CARD);
   });
 
+  const showsCard = async (page: Page) =>
+    (await page.evaluate<string>('[location.href, ...[...document.querySelectorAll("input")].map(({ value }) => value)].join()')).includes(
+      CARD,
+    ) || (await page.content()).includes(CARD);
+
+  it.each([
+    ['signs out', (page: Page) => page.click('text=Sign out').then(() => signIn(page, RITA))],
+    ['loses the token', (page: Page) => replaceToken(page, 'a-token-that-was-removed').then(() => signIn(page, RITA))],
+    ['is replaced', (page: Page) => replaceToken(page, RITA)],
+    ['is replaced during a reload', (page: Page) => page.evaluate(`sessionStorage.setItem('orchd.token', '${RITA}'); location.reload()`)],
+  ])('drops the searches of an operator who %s, also from the history', async (_, change) => {
+    const { page } = await openAsOperator('jobs');
+    const addresses: string[] = [];
+    page.on('framenavigated', () => addresses.push(page.url()));
+    for (const typed of [`card:${CARD}`, CARD]) {
+      await page.fill('[name=text]', typed);
+      await Promise.all([page.waitForEvent('framenavigated'), page.keyboard.press('Enter')]);
+      await page.getByText('No matching jobs').waitFor();
+    }
+    await page.getByLabel('In payloads').check();
+    await page.locator('table.jobs').waitFor();
+    await page.reload();
+    expect(await page.inputValue('[name=text]')).toBe(CARD);
+
+    await change(page);
+    await page.getByText('signed in as rita').waitFor();
+    for (let entry = 0; entry < 3; entry++) {
+      await page.getByText('The search of this link is not available').waitFor();
+      await page.locator('table.jobs', { hasText: '[redacted]' }).waitFor();
+      expect(await showsCard(page)).toBe(false);
+      await page.goBack();
+    }
+    expect(addresses.join() + (await page.evaluate<string>('JSON.stringify(sessionStorage)'))).not.toContain(CARD);
+  });
+
   it('closes the form of an operator who has become a reader', async () => {
     const { page } = await openAsOperator('schedules');
     await page.click('text=Edit…');

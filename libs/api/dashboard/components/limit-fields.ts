@@ -9,8 +9,12 @@ export const NO_LIMIT = 'none';
 export function settingText(value: number | RateDto | null): string {
   if (value === null) return NO_LIMIT;
   if (typeof value === 'number') return String(value);
-  const [unit, ms] = Object.entries(UNITS).find(([, length]) => value.per_ms % length === 0)!;
-  return `${value.jobs}/${value.per_ms / ms}${unit}`;
+  return `${value.jobs}/${durationText(value.per_ms)}`;
+}
+
+export function durationText(ms: number): string {
+  const [unit, length] = Object.entries(UNITS).find(([, size]) => ms % size === 0) ?? ['ms', 1];
+  return `${ms / length}${unit}`;
 }
 
 /** Returns undefined for an empty field, and null for one that removes the limit. */
