@@ -43,6 +43,11 @@ export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRe
   if (storage.capabilities.steps) await storage.save(parent, key, '');
 }
 
+/** Whether {@link markChildrenActedOn} has been called with this name. */
+export async function hasActedOnChildren(storage: StorageAdapter, parent: JobRecord, name: string | null): Promise<boolean> {
+  return (await savedText(storage, parent, actedOnKey(parent, name === null ? '' : idPrefix(parent, name)))) !== null;
+}
+
 /** Marks a job, which must come from `get`, and its descendants that are not done. */
 export async function markTree(storage: StorageAdapter, job: JobRecord, fact: NoRetry): Promise<void> {
   await storage.signal(job.id, NO_RETRY_SIGNAL, JSON.stringify(fact), { key: fact.copy ?? fact.reason }).catch((error: unknown) => {
