@@ -82,7 +82,7 @@ describeWith([CHROMIUM], 'a job with concurrent waits', () => {
   it('shows each wait with its deadline and its actions, and the losers without any', async () => {
     const id = await start('review', 'deadline');
     const { page, complaints } = await panel(id);
-    await page.locator('article >> text="Waiting for the signals approve, reject."').waitFor();
+    await page.locator('article p', { hasText: /^Waiting for the signals approve, reject \(next deadline in 2\sh[^)]*\)\.$/ }).waitFor();
     expect(
       await page
         .locator('#timeline .more b')
