@@ -1,6 +1,6 @@
 // FORMAT.md describes these records.
 import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
-import { bucketCounts, emptyRow, MINUTES, namePrefix, type FigurePart, type FigureRow } from './figure-recorder.js';
+import { bucketCounts, emptyRow, MINUTE_MS, MINUTES, namePrefix, type FigurePart, type FigureRow } from './figure-recorder.js';
 import { KINDS, readRecords, type ParsedRecord } from './records.js';
 
 /** How many periods each range has, and how many minutes a period lasts. */
@@ -18,6 +18,8 @@ export const COPY_PREFIX = 'copy.';
 export interface Period extends FigurePart {
   /** The last minute that the sum includes. */
   readonly through: number;
+  /** True if no worker reported on some minute after `startedAt`. */
+  readonly hasGap?: boolean;
 }
 
 /** The stored order of a row's counters. New counters are appended. */
@@ -66,6 +68,24 @@ export function isPart({ minute, rows }: FigurePart): boolean {
   return Number.isInteger(minute) && Array.isArray(rows) && rows.every((row: FigureRow | null) => row?.runs != null);
 }
 
+/** Returns when the figures of workers start in these parts. It is Infinity if there are none. */
+export function firstReportAt(parts: readonly FigurePart[]): number {
+  return parts.reduce(
+    (first, { minute, hasWorkers, startedAt = minute * MINUTE_MS }) => (hasWorkers ? Math.min(first, startedAt) : first),
+    Infinity,
+  );
+}
+
+/**
+ * Lists the minutes up to `last` that are newer than the sums, and on which no worker has reported. An idle minute is not added to a sum, so
+ * this can only be decided while its figures have not expired.
+ */
+export function missingMinutes(sums: readonly Period[], parts: readonly FigurePart[], after: number, last: number): number[] {
+  const first = Math.max(after, ...sums.map(({ through }) => through).filter((through) => through <= last)) + 1;
+  const reported = new Set(parts.filter(({ hasWorkers }) => hasWorkers).map(({ minute }) => minute));
+  return Array.from({ length: last - first + 1 }, (_, i) => first + i).filter((minute) => !reported.has(minute));
+}
+
 /** Adds the counts of `row` to `sum`, and returns `sum`. */
 export function addRow(sum: FigureRow, row: FigureRow): FigureRow {
   for (const counter of COUNTERS) {
@@ -86,7 +106,7 @@ export function countRuns({ runs }: FigureRow): number {
 }
 
 /** Returns the record for the sum of the parts. If it would be too large, the rows with the fewest runs are merged into one without names. */
-export function encodePeriod(minute: number, through: number, parts: readonly FigurePart[]): string {
+export function encodePeriod(minute: number, through: number, parts: readonly FigurePart[], hasGap?: boolean): string {
   const sums = new Map<string, FigureRow>();
   for (const row of parts.flatMap(({ rows }) => rows)) {
     const key = `${row.queue} ${row.type}`;
@@ -95,8 +115,9 @@ export function encodePeriod(minute: number, through: number, parts: readonly Fi
   const rows = [...sums.values()].sort((a, b) => countRuns(b) - countRuns(a));
   const hasWorkers = parts.some((part) => part.hasWorkers);
   const starts = parts.reduce((sum, part) => sum + (part.starts ?? 0), 0);
+  const startedAt = hasWorkers ? firstReportAt(parts) : undefined;
   for (;;) {
-    const text = JSON.stringify({ minute, through, hasWorkers, starts, rows: rows.map(encodeRow) });
+    const text = JSON.stringify({ minute, through, hasWorkers, startedAt, hasGap, starts, rows: rows.map(encodeRow) });
     if (rows.length <= 2 || Buffer.byteLength(text) <= LIMITS.recordBytes) return text;
     rows.push(rows.splice(Math.floor(rows.length * 0.9) - 1).reduce(addRow, emptyRow('', '')));
   }

@@ -2,8 +2,8 @@ import type { RecordChange, SharedRecord, StorageAdapter } from '@orchd/storage/
 import { isEncrypted, waitAtMost } from '@orchd/storage/internal';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 import { figuresTtlMs, MINUTE_MS, MINUTES, namePrefix, type FigurePart, type FigureRecorder } from './figure-recorder.js';
-import { COPY_PREFIX, encodePeriod, isPart, periodName, periodStart, RANGES, readCopies, readPeriods } from './history-records.js';
-import type { LongRange } from './history-records.js';
+import { COPY_PREFIX, encodePeriod, firstReportAt, isPart, missingMinutes, periodName, periodStart } from './history-records.js';
+import { RANGES, readCopies, readPeriods, type LongRange } from './history-records.js';
 import { KINDS, readRecords } from './records.js';
 
 /** The figures of a minute are final this many minutes after its start, which allows for late writes and for clocks that differ. */
@@ -63,23 +63,38 @@ export class HistoryWriter extends PeriodicService {
     // No writer adds figures to a minute that a sum already includes.
     if (skipped.some(({ text, ageMs }) => isEncrypted(text) && ageMs < YIELD_MS)) return;
     const parts = [...new Map([...copies, ...unstored, ...figures]).values()].filter(({ minute }) => minute <= final);
-    if (parts.length > 0 && !((await this.#add('day', parts, final)) && (await this.#add('week', parts, final)))) return;
+    const after = Math.max(through, this.#now() - MINUTES);
+    if (!((await this.#add('day', parts, after, final)) && (await this.#add('week', parts, after, final)))) return;
     const added = [...copies].filter(([, { minute }]) => minute <= final);
     await Promise.all(added.map(([name]) => this.#write({ name: COPY_PREFIX + name, text: null })));
     this.#through = final;
   }
 
-  /** Adds the parts that the sums do not include yet. Resolves with false if another writer has changed a sum in the meantime. */
-  async #add(range: LongRange, parts: readonly FigurePart[], final: number): Promise<boolean> {
-    const starts = [...new Set(parts.map(({ minute }) => periodStart(range, minute)))].sort((a, b) => a - b);
-    const stored = await readPeriods(this.storage, range, starts[0]);
+  /**
+   * Adds the parts that the sums do not include yet, and records the gaps that are later than the minute `after`. Resolves with false if
+   * another writer has changed a sum in the meantime.
+   */
+  async #add(range: LongRange, parts: readonly FigurePart[], after: number, final: number): Promise<boolean> {
+    const minutes = [...new Set(parts.map(({ minute }) => minute))];
+    const stored = await readPeriods(this.storage, range, Math.min(after, ...minutes));
+    const missing = missingMinutes(
+      Array.from(stored.values(), ({ value }) => value),
+      parts,
+      after,
+      final,
+    );
+    const starts = [...new Set([...minutes, ...missing].map((minute) => periodStart(range, minute)))].sort((a, b) => a - b);
     for (const start of starts) {
       const { value: sum, text: expected = null } = stored.get(start) ?? {};
       const through = Math.min(final, start + RANGES[range].minutes - 1);
       const added = parts.filter(({ minute }) => minute > (sum?.through ?? start - 1) && minute <= through);
       const ttlMs = this.#ttlMs(range, start);
-      if (ttlMs <= 0 || !added.some((part) => hasCounts(part) || (part.hasWorkers && !sum?.hasWorkers))) continue;
-      const text = encodePeriod(start, through, sum ? [sum, ...added] : added);
+      const all = sum ? [sum, ...added] : added;
+      const coveredTo = Math.max(sum?.through ?? -1, firstReportAt(all) / MINUTE_MS);
+      const hasGap = sum?.hasGap ?? (missing.some((minute) => minute > coveredTo && minute <= through) || undefined);
+      const isChanged = hasGap !== sum?.hasGap || added.some((part) => hasCounts(part) || (part.hasWorkers && !sum?.hasWorkers));
+      if (ttlMs <= 0 || !isChanged) continue;
+      const text = encodePeriod(start, through, all, hasGap);
       if (!(await this.#write({ name: periodName(range, start), text, expected, ttlMs }))) return false;
     }
     return true;

@@ -22,12 +22,13 @@ beforeEach(async () => {
 
 afterEach(() => storage.close());
 
-function start(): { figures: FigureRecorder; stop: () => Promise<unknown> } {
+function start(): { figures: FigureRecorder; stop: () => Promise<unknown>; kill: () => Promise<void> } {
   const figures = new FigureRecorder(storage, clock);
   const writer = new HistoryWriter({ clock, log, random: () => 0 }, storage, figures);
   figures.markStarted();
   writer.start();
-  return { figures, stop: () => Promise.all([writer.close(), figures.close()]) };
+  const kill = () => Promise.all([writer.stop(), figures.close()]).then(loseFigures);
+  return { figures, kill, stop: () => Promise.all([writer.close(), figures.close()]) };
 }
 
 async function pass(minutes: number): Promise<void> {
@@ -219,4 +220,67 @@ it('reports the median of each type in each period, which shows that a rare type
   const { p95Ms, types } = await reader().activity(undefined, { range: 'day' });
   expect(p95Ms.slice(-3)).toEqual([10, 10, null]);
   expect(types[1]!.p50MsByPeriod!.slice(-3)).toEqual([500, 5000, null]);
+});
+
+describe('incomplete periods', () => {
+  async function idle({ figures }: ReturnType<typeof start>, minutes: number): Promise<void> {
+    for (let minute = 0; minute < minutes; minute++) {
+      figures.markPresent();
+      await pass(0.5);
+      await pass(0.5);
+    }
+  }
+
+  /** Returns the first minutes of the incomplete periods of the day and the week, counted from the start of the test. */
+  function incomplete(): Promise<number[][]> {
+    const read = async (range: 'day' | 'week'): Promise<number[]> => {
+      const { incomplete: flags = [], from, periodMs } = await reader().activity(undefined, { range });
+      return flags.flatMap((flag, period) => (flag ? (from + period * periodMs - Date.UTC(2026, 0, 1)) / MINUTE_MS : []));
+    };
+    return Promise.all([read('day'), read('week')]);
+  }
+
+  it.each([
+    ['within a period', 80, 0, [[75], [60]]],
+    [
+      'at the start of a period',
+      120.5,
+      0,
+      [
+        [105, 120],
+        [60, 120],
+      ],
+    ],
+    [
+      'before a long outage',
+      80,
+      180,
+      [
+        [75, 255],
+        [60, 240],
+      ],
+    ],
+  ])('marks a crash %s, at once and after the figures have expired', async (_, crashAt, downMinutes, expected) => {
+    const crashed = start();
+    await idle(crashed, Math.floor(crashAt));
+    await pass(crashAt % 1);
+    await crashed.kill();
+    await pass(downMinutes);
+    const restarted = start();
+    for (const minutes of [1, 1, 3, 120]) {
+      await idle(restarted, minutes);
+      expect(await incomplete()).toEqual(expected);
+    }
+  });
+
+  it('marks no period for a first start, idle workers or a clean restart', async () => {
+    await pass(7);
+    for (const minutes of [2, 50, 70, 5]) {
+      const service = start();
+      await idle(service, minutes);
+      expect(await incomplete()).toEqual([[], []]);
+      await service.stop();
+    }
+    expect((await reader().activity(undefined, { range: 'week' })).knownFrom).toBe(Date.UTC(2026, 0, 1, 0, 7));
+  });
 });
