@@ -1,20 +1,14 @@
 // Writes and reads the limits, rates and durations of forms. The server checks the ranges.
 import type { RateDto } from '@orchd/api';
-import { AMBIGUOUS_UNIT } from '../data/schedule-draft.js';
+import { durationText, readDuration } from '../data/duration-text.js';
 import { invalidField } from './form.js';
 
-const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 export const NO_LIMIT = 'none';
 
 export function settingText(value: number | RateDto | null): string {
   if (value === null) return NO_LIMIT;
   if (typeof value === 'number') return String(value);
   return `${value.jobs}/${durationText(value.per_ms)}`;
-}
-
-export function durationText(ms: number): string {
-  const [unit, length] = Object.entries(UNITS).find(([, size]) => ms % size === 0) ?? ['ms', 1];
-  return `${ms / length}${unit}`;
 }
 
 /** Returns undefined for an empty field, and null for one that removes the limit. */
@@ -36,8 +30,7 @@ export function parseCount(field: string, text: string): number {
 }
 
 export function parseDuration(field: string, text: string): number {
-  if (/^\d+ *M$/.test(text)) throw invalidField(field, AMBIGUOUS_UNIT);
-  const [, amount, unit] = /^(\d{1,12}) *(ms|s|m|h|d)$/.exec(text.replace(/min$/, 'm')) ?? [];
-  if (unit === undefined) throw invalidField(field, 'Write the time as a whole number and one of the units ms, s, m, h or d.');
-  return Number(amount) * UNITS[unit as keyof typeof UNITS];
+  const ms = readDuration(field, text);
+  if (ms === undefined) throw invalidField(field, 'Write the time with the units ms, s, m, h or d, such as 10m or 1h30m.');
+  return ms;
 }

@@ -1,5 +1,5 @@
 import { expect, it } from '@jest/globals';
-import { exactDuration, limitProblem } from './limit-wording.js';
+import { exactDuration, limitProblem, plainRanges } from './limit-wording.js';
 
 it.each([
   [1500, '1 s 500 ms'],
@@ -12,6 +12,15 @@ it.each([
 it.each([
   ['group.rate.per_ms', 'must be an integer 1..86400000', 'the period of a rate must be between 1 ms and 1 day'],
   ['max_active', 'must be an integer 1..100000, or null', 'the limit on running jobs must be between 1 and 100,000'],
+  ['timeout_ms', 'must be an integer 0..86400000', 'the timeout must be between 0 s and 1 day'],
   ['every_ms', 'is required', undefined],
   ['payload.every_ms', 'must be an integer 1..10', undefined],
 ])('rewords "%s: %s" as %s', (path, problem, wording) => expect(limitProblem(path, problem)).toBe(wording));
+
+it.each([
+  ["must be 'all', or an integer 1..", "must be 'all', or a whole number of 1 or more"],
+  ['must be a number 0..1', 'must be a number from 0 to 1'],
+  ['must be a string of 1..1024 characters', 'must be a string of 1 to 1,024 characters'],
+  ['must be an array of 2.. items', 'must be an array of 2 or more items'],
+  ['there is no job 1..9', 'there is no job 1..9'],
+])('rewords "%s" as "%s"', (problem, wording) => expect(plainRanges(problem)).toBe(wording));

@@ -22,6 +22,8 @@ const SUBJECTS = new Map([
   ['max_active', 'the limit on running jobs'],
   ['every_ms', 'the interval'],
   ['for_ms', 'the length of a pause'],
+  ['delay_ms', 'the delay'],
+  ['timeout_ms', 'the timeout'],
 ]);
 
 /** Rewords the service's rejection of such a field for a person who has never seen its name. Returns undefined for any other problem. */
@@ -29,6 +31,29 @@ export function limitProblem(path: string, problem: string): string | undefined 
   const subject = SUBJECTS.get(path.replace(/^group\./, ''));
   const range = /^must be an integer (\d+)\.\.(\d+)/.exec(problem)?.slice(1).map(Number);
   if (subject === undefined || range === undefined) return undefined;
-  const [min, max] = range.map((limit) => (path.endsWith('_ms') ? exactDuration(limit) : limit.toLocaleString('en-US')));
+  const [min, max] = range.map((limit) => (path.endsWith('_ms') ? exactDuration(limit) : grouped(limit)));
   return `${subject} must be between ${min} and ${max}`;
+}
+
+/** Rewords ranges such as `an integer 0..9` in a rejection of the service. The largest safe integer stands for no maximum. */
+export function plainRanges(problem: string): string {
+  return problem.replace(
+    /\b(an integer|a number|a string of|an array of) (-?\d+)\.\.(\d*)/g,
+    (_, kind: string, from: string, to: string) => {
+      const [min, max] = [grouped(Number(from)), grouped(Number(to))];
+      const noun = kind === 'an integer' ? 'a whole number' : kind;
+      const isLength = kind.endsWith(' of');
+      if (to === '' || Number(to) === Number.MAX_SAFE_INTEGER) return `${noun} ${isLength ? '' : 'of '}${min} or more`;
+      return `${noun} ${isLength ? '' : 'from '}${min} to ${max}`;
+    },
+  );
+}
+
+/** Words a problem for the form field `name`. `path` is that name, or a part of the field such as `payload.url`. */
+export function fieldProblem(name: string, path: string, problem: string): string {
+  return limitProblem(path, problem) ?? (path === name ? '' : `${path}: `) + plainRanges(problem);
+}
+
+function grouped(value: number): string {
+  return value.toLocaleString('en-US');
 }
