@@ -30,6 +30,8 @@ export interface GroupStatusDto {
   readonly waiting: number;
   /** How many jobs hold a slot. */
   readonly slots: number;
+  /** The limit in force: that of the override, or else that of the first job in line. It is absent if there is neither. */
+  readonly limit?: number;
   /** When the first job in line became due, in epoch ms. It is null if no job is waiting. */
   readonly oldest_at: number | null;
   /** It is null if the group is waiting only for a free slot. */

@@ -22,7 +22,7 @@ export class GroupsController {
     return { groups: groups.map(toGroupStatusDto), partial: isPartial };
   }
 
-  /** Pause a group. Jobs that already have a slot can still start, and the others wait until it is resumed or `for_ms` has passed. */
+  /** Pause a group. Ready jobs can still start. The others, including sleeping workflows, wait until it is resumed or `for_ms` has passed. */
   @Post(':queue/groups/pause')
   @Operation({
     id: 'pauseGroup',
@@ -76,11 +76,12 @@ export class GroupsController {
   }
 }
 
-function toGroupStatusDto({ key, waiting, slots, oldestAt, hold, override }: GroupStatus): GroupStatusDto {
+function toGroupStatusDto({ key, waiting, slots, oldestAt, nextLimit, hold, override }: GroupStatus): GroupStatusDto {
   // A storage records a pause without a limit as one of 100 years.
   const never = Date.now() + LIMITS.durationMs / 2;
   const holdDto = hold && { reason: hold.reason, until: hold.until < never ? hold.until : null };
-  return { key, waiting, slots, oldest_at: oldestAt, hold: holdDto, override: override && toOverrideDto(override) };
+  const limit = override?.limit ?? nextLimit;
+  return { key, waiting, slots, limit, oldest_at: oldestAt, hold: holdDto, override: override && toOverrideDto(override) };
 }
 
 function toOverrideDto({ limit, rate }: GroupOverride): GroupOverrideDto {

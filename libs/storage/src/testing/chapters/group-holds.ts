@@ -365,6 +365,17 @@ export const groupHolds: KitChapter = {
       },
     },
     {
+      title: 'reports the limit of the first waiting job of a group, if it reports one',
+      only: ['groupHolds'],
+      async run(bench) {
+        await pause(bench, HOUR_MS);
+        assert.equal((await status(bench))?.nextLimit, undefined);
+        await bench.add({ group: { key: KEY, limit: 2 }, priority: 1 });
+        for (const limit of [3, 4]) await bench.add({ group: { key: KEY, limit }, priority: 8 });
+        assert.equal((await status(bench))?.nextLimit ?? 3, 3);
+      },
+    },
+    {
       title: 'lists the groups that have waiting jobs or are paused, largest first',
       only: ['groupHolds'],
       async run(bench) {
