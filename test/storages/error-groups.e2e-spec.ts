@@ -64,7 +64,8 @@ function randomFailures(random: SeededRandom): Failure[] {
   const some = <T>(max: number, make: () => T): T[] => Array.from({ length: random.between(1, max) }, make);
   const values: Record<string, () => string> = {
     hex: () => Array.from({ length: 8 }, () => random.pick([...'01abcdef'])).join(''),
-    number: () => some(6, () => random.pick([...'123456789'])).join(''),
+    // A number that starts with 4 or 5 could be a status, which has a group of its own.
+    number: () => some(6, () => random.pick([...'1236789'])).join(''),
     name: () => random.pick(['ada', 'bo', 'Cleo', 'dmitri', 'Eve Lin']),
   };
   const fill = (text: string): string => text.replaceAll(/\{(\w+)\}/g, (_, kind: string) => values[kind]!());
