@@ -7,8 +7,8 @@ import type { Socket } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { as, ROUTES, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import { NOTICE } from '../display/index.js';
-import type { JobPageDto, SavedPageDto } from '../jobs/job.dto.js';
-import type { ErrorsDto } from '../monitoring/stats.dto.js';
+import type { BulkStepDto, JobPageDto, SavedPageDto } from '../jobs/job.dto.js';
+import type { ErrorGroupDto, ErrorsDto } from '../monitoring/stats.dto.js';
 import { StorageStream } from '../stream/storage-stream.js';
 
 const HOOK = 'https://chat.example.org/hooks/planted-path';
@@ -95,6 +95,14 @@ function remote(remoteToken: string) {
   return { storage: 'remote', remoteUrl: api.url, remoteToken } as const;
 }
 
+/** The groups are cached, so a new one does not appear at once. */
+async function findGroup(type: string, headers: Record<string, string>): Promise<ErrorGroupDto> {
+  for (; ; await setTimeout(20)) {
+    const group = (await api.call<ErrorsDto>('GET', '/errors', headers)).body.errors.find((one) => one.type === type);
+    if (group) return group;
+  }
+}
+
 beforeAll(async () => {
   api = await startApi({ tokens: [...TOKENS, PRODUCER, ADMIN] });
   const stream = api.app.get(StorageStream);
@@ -168,6 +176,23 @@ describe('over HTTP', () => {
     expect(await find(`state=dead&cause=${cause}&text=curl`)).toHaveLength(jobs);
     const { count, skipped } = (await api.call<{ count: number; skipped: number }>('GET', `/bulk/retry?cause=${cause}`, admin)).body;
     expect(count + skipped).toBe(jobs);
+  });
+
+  it('masks the values of a group of errors', async () => {
+    const call = ({ id }: { id: string }) => Promise.reject(new Error(`POST https://${id}.example/planted-path with token=hidden-${id}`));
+    await using queue = await createQueue({ ...remote(ADMIN), log, queues: { mixed: 1 }, handlers: { call } });
+    for (const id of ['a1', 'b2']) await queue.waitFor((await queue.enqueue({ id, type: 'call', queue: 'mixed', maxAttempts: 1 })).id);
+    for (const [headers, path] of [
+      [admin, 'planted-path'],
+      [as('read'), '[secret]'],
+    ] as const) {
+      const group = await findGroup('call', headers);
+      const plan = await api.call<BulkStepDto>('GET', `/bulk/retry?cause=${group.cause}`, headers);
+      for (const { blanks } of [group, plan.body]) {
+        expect(blanks![0]!.values.map(({ text }) => text).sort()).toEqual([`https://a1.example/${path}`, `https://b2.example/${path}`]);
+        expect(JSON.stringify(blanks)).not.toContain('hidden');
+      }
+    }
   });
 
   it('masks the progress of a running job in the event stream', async () => {

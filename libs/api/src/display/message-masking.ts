@@ -19,7 +19,7 @@ export function maskMessage(text: string): string {
 /** Every string below these members is a message, in whichever response or record they appear. */
 const MESSAGES = new Set([
   ...['error', 'errors', 'earlier_errors', 'earlierErrors', 'undoneError', 'failure', 'failing', 'retrying', 'scattered'],
-  ...['log', 'message', 'progress'],
+  ...['log', 'message', 'progress', 'blanks'],
   // The audit trail records the filters of bulk actions, which quote errors.
   'input',
 ]);

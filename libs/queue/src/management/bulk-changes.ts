@@ -27,7 +27,7 @@ export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiti
 export type Changer = (jobs: readonly JobRecord[], context: ActionContext) => Promise<ChangeOutcome[]>;
 
 export interface PageOutcome {
-  readonly ids: string[];
+  readonly changed: JobRecord[];
   /** The jobs whose call needed a key that this process lacks. */
   readonly unreadable: string[];
   /** Present if a call failed. An error that leaves the outcome of its call open takes precedence. */
@@ -44,14 +44,14 @@ const CHANGED_MEANWHILE: readonly ErrorCode[] = ['not_found', 'not_dead', 'not_f
 
 export async function applyToPage(change: Changer, jobs: readonly JobRecord[], context: ActionContext): Promise<PageOutcome> {
   const outcomes = jobs.length === 0 ? [] : await change(jobs, context);
-  const ids = jobs.filter((_, i) => outcomes[i] === true).map(({ id }) => id);
+  const changed = jobs.filter((_, i) => outcomes[i] === true);
   const unreadable = jobs.filter((_, i) => isUndecryptable(outcomes[i])).map(({ id }) => id);
   const errors = outcomes.filter(
     (error) => typeof error !== 'boolean' && !isUndecryptable(error) && !CHANGED_MEANWHILE.some((code) => hasCode(error, code)),
   );
-  if (errors.length === 0) return { ids, unreadable };
+  if (errors.length === 0) return { changed, unreadable };
   const uncertain = errors.find((error) => hasCode(error, 'outcome_unknown') || hasCode(error, 'storage_slow'));
-  return { ids, unreadable, failure: { error: uncertain ?? errors[0], isUncertain: uncertain !== undefined } };
+  return { changed, unreadable, failure: { error: uncertain ?? errors[0], isUncertain: uncertain !== undefined } };
 }
 
 export const retryAll: Changer = async (jobs, { host, states }) => {

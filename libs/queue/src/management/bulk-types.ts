@@ -1,4 +1,4 @@
-import { OrchdError, type JobState } from '@orchd/storage/core';
+import { OrchdError, type JobRecord, type JobState } from '@orchd/storage/core';
 import { recognizeAcrossCopies } from '../handler/across-copies.js';
 import type { JobFilter } from './job-filter.js';
 
@@ -54,6 +54,8 @@ export interface BulkOptions {
   readonly onProgress?: (progress: BulkReport & { readonly total: number }) => void;
   /** Called after each page with the ids of the jobs that it changed, or would change in a dry run. */
   readonly onPage?: (ids: readonly string[]) => void;
+  /** @internal Like `onPage`, but receives the jobs as they were listed, which may be only their outline. */
+  readonly onJobs?: (jobs: readonly JobRecord[]) => void;
 }
 
 /**
