@@ -1,5 +1,5 @@
-import type { BulkStepDto, JobDto } from '@orchd/api';
-import { addWarnings, asSeen, skippedJobsOf, warningTexts, type BulkWarnings, type SeenJob } from '@orchd/api/display';
+import type { BlankDto, BulkStepDto, JobDto } from '@orchd/api';
+import { addBlanks, addWarnings, asSeen, Delays, skippedJobsOf, warningTexts, type BulkWarnings, type SeenJob } from '@orchd/api/display';
 import { ApiError, call, pathOf, type Query } from '../data/api.js';
 import { jobs } from '../components/format.js';
 import type { Verb } from '../components/states.js';
@@ -19,6 +19,8 @@ interface Plan {
   readonly warning: string;
   /** The reasons that `skipped` describes. */
   readonly reasons: ReadonlySet<string>;
+  readonly blanks?: readonly BlankDto[];
+  readonly paused: readonly string[];
 }
 
 export interface Control {
@@ -30,6 +32,8 @@ export interface Limits extends Control {
   readonly limit: number;
   readonly perSecond?: number;
   readonly onChanged: (ids: readonly string[]) => void;
+  /** The action adds to it. */
+  readonly delays: Delays;
 }
 
 export function actOn(verb: Verb, job: SeenJob, query: Query = {}): Promise<JobDto> {
@@ -42,6 +46,8 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
   const skipped: Skipped = new Map();
   const warnings: BulkWarnings = {};
   const reasons = new Set<string>();
+  const delays = new Delays();
+  let blanks: Plan['blanks'];
   let total = 0;
   let step: BulkStepDto | undefined;
   do {
@@ -49,20 +55,30 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
     step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
     total += step.count;
     addWarnings(warnings, step);
+    delays.addStep(step);
+    if (step.count > 0) blanks = addBlanks(blanks, step.blanks ?? []);
     for (const { reason, description, count } of skippedJobsOf(step)) {
       addSkipped(skipped, description, count);
       if (count > 0) reasons.add(reason);
     }
     onProgress(total);
   } while (step.next_cursor !== null && !signal.aborted);
-  return { total, asOf: step.as_of, skipped, reasons, warning: warningTexts(warnings, jobs).join(' ') };
+  return {
+    total,
+    asOf: step.as_of,
+    skipped,
+    reasons,
+    blanks,
+    paused: [...delays.pausedQueues],
+    warning: warningTexts(warnings, jobs).join(' '),
+  };
 }
 
 /** Has the server apply an action to all jobs that match a filter. An abort or a failure does not undo earlier steps. */
 export async function actOnMatches(
   verb: Verb,
   filter: Query,
-  { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
+  { limit, perSecond = Infinity, signal, onProgress, onChanged, delays }: Limits,
 ): Promise<void> {
   let done = 0;
   let cursor: string | null | undefined;
@@ -70,6 +86,7 @@ export async function actOnMatches(
     const size = Math.min(perSecond, limit - done);
     const step: BulkStepDto = await call('POST', `bulk/${verb}`, { ...filter, cursor, limit: size, patience_ms: STEP_MS });
     done += step.count;
+    delays.addStep(step);
     onProgress(done);
     onChanged(step.ids ?? []);
     if (step.error !== undefined) throw new ApiError(500, 'outcome_unknown', step.error);
@@ -83,7 +100,7 @@ export async function actOnRows(
   verb: Verb,
   rows: readonly SeenJob[],
   skipped: Skipped,
-  { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
+  { limit, perSecond = Infinity, signal, onProgress, onChanged, delays }: Limits,
 ): Promise<void> {
   const query: Query = verb === 'run' ? { keep_waiting: 'true' } : {};
   let done = 0;
@@ -92,6 +109,7 @@ export async function actOnRows(
     try {
       const job = await actOn(verb, row, query);
       onChanged([row.id]);
+      delays.addJob(job);
       if (verb !== 'run' || job.waits_for === undefined) onProgress(++done);
       else addSkipped(skipped, WAITS[job.waits_for], 1);
     } catch (error) {

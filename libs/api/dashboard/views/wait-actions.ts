@@ -7,7 +7,7 @@ import { jobName } from '../components/format.js';
 import { call, newIdempotencyKey, pathOf, type Query } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { parseJson } from '../data/parse-json.js';
-import { STILL_WAITING } from './job-actions.js';
+import { reportOne } from './job-actions.js';
 
 /** The buttons that answer or stop a wait. Nothing can stop the wait for a worker or a group. */
 export function waitActions(job: OpenJob, wait: TimelineEntryDto, { access }: PageData, perform: Perform): Content {
@@ -18,8 +18,7 @@ export function waitActions(job: OpenJob, wait: TimelineEntryDto, { access }: Pa
   const asks = kind === 'children' || kind === 'signal' || (kind === 'sleep' && pendingWaits(job.timeline).length > 1);
   const stop = async () => {
     if (asks && !(await askToStopWaiting(job, stopWaitingText(wait, job.timeline)))) return;
-    const { waits_for: waitsFor } = await call<JobDto>('POST', `${pathOf('jobs', job.id)}/run`, seen);
-    toast(waitsFor === undefined ? 'The job is ready to run now' : STILL_WAITING[waitsFor]);
+    reportOne('run', await call<JobDto>('POST', `${pathOf('jobs', job.id)}/run`, seen));
   };
   const stopButton = stoppable ? actionButton(asks ? 'Stop waiting…' : 'Run now', () => perform(stop)) : nothing;
   if (signal === undefined) return stopButton;
