@@ -129,7 +129,7 @@ describeWith([CHROMIUM], 'a job with concurrent waits', () => {
     await entry(id, 'legal', 'done');
     await holdInPoll(id);
     await page.click('dialog >> text="Stop waiting"');
-    await page.locator('text=The job is ready to run now').waitFor();
+    await page.locator('text=Made 1 job ready. default is paused').waitFor();
     await service.post('/queues/default/resume');
     await entry(id, 'eu', 'timed_out');
     await row(page, 'us').getByText('Stop waiting…').waitFor();
