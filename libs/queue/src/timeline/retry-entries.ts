@@ -33,12 +33,16 @@ export function retryEntries(
   const finishedPeriods = errors.flatMap((error, i): TimelineEntry[] => {
     const follows = (at = -Infinity): boolean => at > error.at && at <= (errors[i + 1]?.at ?? Infinity);
     const next = claims.find(({ claimedAt }) => follows(claimedAt));
+    const run = claims.findLast(({ claimedAt }) => claimedAt <= error.at && claimedAt > (errors[i - 1]?.at ?? -Infinity));
     const period = (finishedAt: number | null): TimelineEntry[] => {
-      const was = isDeath(job, error, failures) ? 'dead' : 'dead_or_cancelled';
+      const was = isDeath(job, error, run) ? 'dead' : 'dead_or_cancelled';
       return [{ kind: 'delayed', status: 'done', reason: 'retry', was, startedAt: error.at, finishedAt }];
     };
-    // A job that ran again before its retry had overcome this error.
-    if (follows(recordedAt)) return next && next.claimedAt < recordedAt! ? [] : period(recordedAt!);
+    if (follows(recordedAt)) {
+      if (!next || next.claimedAt >= recordedAt!) return period(recordedAt!);
+      // A job that ran again before its latest retry had overcome this error, unless an earlier retry had reset its attempts.
+      return next.attempt === 1 && !isRequeue(error) && !job.cleanUp ? period(next.claimedAt - next.queuedMs) : [];
+    }
     // The failure that starts a clean-up is not counted, which looks like a reset.
     if (job.cleanUp || error.at === job.finishedAt) return [];
     if (error === lastUncounted && job.starts === 0) return period(follows(job.runAt) ? job.runAt : null);
@@ -54,7 +58,7 @@ export function retryEntries(
 }
 
 /** The state before a retry is not stored. After an error that left attempts, the job may have been cancelled in its backoff. */
-function isDeath({ maxAttempts }: JobRecord, error: RecordedError, failures: readonly RecordedError[]): boolean {
+function isDeath({ maxAttempts }: JobRecord, error: RecordedError, run: Claim | undefined): boolean {
   if (isRequeue(error) || isExpiredMessage(error.message)) return false;
-  return error.code === 'discarded' || (failures.indexOf(error) + 1) % maxAttempts === 0;
+  return error.code === 'discarded' || maxAttempts === 1 || run?.attempt === maxAttempts;
 }
