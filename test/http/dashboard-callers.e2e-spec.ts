@@ -82,6 +82,15 @@ describeWith([CHROMIUM], 'a dashboard whose caller changes', () => {
     expect(addresses.join() + (await page.evaluate<string>('JSON.stringify(sessionStorage)'))).not.toContain(CARD);
   });
 
+  it("drops the page of a caller whom an application's login redirects", async () => {
+    const { page } = await openAsOperator('jobs');
+    await page.locator('table.jobs', { hasText: CARD }).waitFor();
+    const isApi = ({ pathname }: URL) => !pathname.startsWith('/dashboard');
+    await page.route(isApi, (route) => route.fulfill({ status: 302, headers: { location: '/dashboard' } }));
+    await page.getByText('responded with a redirect').waitFor();
+    expect(await showsCard(page)).toBe(false);
+  });
+
   it('closes the form of an operator who has become a reader', async () => {
     const { page } = await openAsOperator('schedules');
     await page.click('text=Edit…');

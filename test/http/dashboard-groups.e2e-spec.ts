@@ -39,7 +39,8 @@ describeWith([CHROMIUM], 'groups on the dashboard', () => {
     await page.fill('[type=search]', 'initech ');
     await page.keyboard.press('Enter');
     await page.locator('text=No jobs wait under this exact key').waitFor();
-    expect([new URL(page.url()).hash, await page.locator('.groups').count()]).toEqual(['#/groups?queue=default&group=initech', 0]);
+    expect(new URL(page.url()).hash).toMatch(/^#\/groups\?queue=default&group=search-[0-9a-f]+$/);
+    expect([await page.inputValue('[type=search]'), await page.locator('.groups').count()]).toEqual(['initech', 0]);
     await page.getByRole('button', { name: 'Pause initech' }).click();
     await page.locator('text=until it is resumed').waitFor();
     // A list is partial only in a queue that is too large for a test.

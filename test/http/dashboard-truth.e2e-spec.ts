@@ -37,6 +37,15 @@ describeWith([CHROMIUM], 'a dashboard that follows the state', () => {
       await page.getByRole('button', { name: 'Search for “4711”' }).click();
       await page.locator('table.jobs', { hasText: 'order:4711' }).waitFor();
     }
+
+    // Only the form puts an entry into a link that can be shared.
+    await page.fill('[name=text]', 'order:4711');
+    await page.keyboard.press('Enter');
+    await page.locator('a.chip', { hasText: 'order:4711' }).waitFor();
+    expect(page.url()).not.toContain('order');
+    await page.click('text=More filters…');
+    await page.click('dialog >> text="Show jobs"');
+    await page.waitForURL(/#\/jobs\?meta=order%3A4711$/);
   });
 
   it('shows the largest groups of errors above the dead jobs, and the others on request', async () => {
