@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { createQueue, type CreateQueueOptions, type Queue } from 'orchd';
 import { silentLog } from '../../libs/queue/src/logging/log.js';
-import { latch } from '../../libs/queue/src/worker-pool/durable/workflow.fixture.js';
+import { latch } from '../../libs/queue/src/workflow/workflow.fixture.js';
 import { describePostgres } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { command, describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';

@@ -1,6 +1,6 @@
 import { strictJson } from '../../libs/queue/src/handler/context-errors.js';
 import { describeValue } from '../../libs/queue/src/job/typed-values.fixture.js';
-import { savedValue } from '../../libs/queue/src/saved/step-format.js';
+import { savedValue } from '../../libs/queue/src/workflow/saved/step-format.js';
 import { commitSeed, SeededRandom } from '../harness/seeded-random.js';
 import { generateValue } from '../harness/typed-values.js';
 

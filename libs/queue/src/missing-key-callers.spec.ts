@@ -2,7 +2,7 @@ import type { WorkflowContext } from './handler/durable-context.js';
 import type { Job } from './job/job.js';
 import { CAUSES, MixedFleet, NAMES_THE_SETTING, PLACEHOLDER } from './missing-key.fixture.js';
 import type { Queue } from './standalone/create-queue.js';
-import { HOUR, latch } from './worker-pool/durable/workflow.fixture.js';
+import { HOUR, latch } from './workflow/workflow.fixture.js';
 import { turns } from './worker-pool/pool.fixture.js';
 
 const running = latch();

@@ -1,7 +1,7 @@
 import { jest } from '@jest/globals';
 import { readPeriods } from './fleet/history-records.js';
 import { CAUSES, MixedFleet } from './missing-key.fixture.js';
-import { HOUR } from './worker-pool/durable/workflow.fixture.js';
+import { HOUR } from './workflow/workflow.fixture.js';
 import { turns, until } from './worker-pool/pool.fixture.js';
 
 const MINUTE = 60_000;

@@ -6,7 +6,7 @@ import type { HandlerOptions } from './handler/handler.js';
 import type { Job } from './job/job.js';
 import { CAUSES, MixedFleet, PLACEHOLDER } from './missing-key.fixture.js';
 import type { Queue } from './standalone/create-queue.js';
-import { HOUR, latch } from './worker-pool/durable/workflow.fixture.js';
+import { HOUR, latch } from './workflow/workflow.fixture.js';
 import { turns, until } from './worker-pool/pool.fixture.js';
 
 type Handle = (ctx: WorkflowContext) => unknown;

@@ -1,5 +1,5 @@
 import { LIMITS, type SharedRecord, type StorageAdapter } from '@orchd/storage/core';
-import { PROCESS_RECORDS } from '../saved/reserved.js';
+import { PROCESS_RECORDS } from '../workflow/saved/reserved.js';
 
 /** The kinds of shared records that describe and direct the processes of a storage. They hold JSON, whose fields are only ever added. */
 export const KINDS = {

@@ -2,7 +2,7 @@ import { BadRequestException, ConflictException, HttpException, NotFoundExceptio
 import { IsEmail, validateSync } from 'class-validator';
 import { withoutResponses } from '../logging/response-line.js';
 import { createQueue } from '../standalone/create-queue.js';
-import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { Workflow } from '../workflow/workflow.fixture.js';
 import { reviveError, serializeThrown } from '../worker-pool/sandbox/child-side/protocol.js';
 import type { WorkflowContext } from './durable-context.js';
 import { failureText } from './failure-text.js';

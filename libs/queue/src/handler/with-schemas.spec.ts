@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { DeliveryContext } from '../context/handler-context.js';
+import { DeliveryContext } from '../workflow/handler-context.js';
 import type { Job } from '../job/job.js';
 import { withSchemas } from './with-schemas.js';
 

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.temporal" />
 import { runInNewContext } from 'node:vm';
 import { strictJson } from '../handler/context-errors.js';
-import { savedValue } from '../saved/step-format.js';
+import { savedValue } from '../workflow/saved/step-format.js';
 import { describeValue } from './typed-values.fixture.js';
 
 const ISO = '2027-02-01T08:00:00.000Z';

@@ -4,7 +4,7 @@ import { lastFailure } from '../handler/last-failure.js';
 import { silentLog } from '../logging/log.js';
 import { createTestQueue } from '../testing/create-test-queue.js';
 import type { TimelineEntry } from '../timeline/timeline-types.js';
-import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { HOUR, Workflow } from '../workflow/workflow.fixture.js';
 import { causeOf } from './error-cause.js';
 
 type Wait = (ctx: WorkflowContext, ms: number) => Promise<unknown>;

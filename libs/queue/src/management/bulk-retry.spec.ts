@@ -6,8 +6,8 @@ import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobRequest } from '../job/job-request.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
-import { childId, idPrefix } from '../saved/child-ids.js';
-import { actedOnKey, markChildrenActedOn } from '../saved/no-retry.js';
+import { childId, idPrefix } from '../workflow/saved/child-ids.js';
+import { actedOnKey, markChildrenActedOn } from '../workflow/saved/no-retry.js';
 import type { BulkFilter, BulkOptions } from './bulk-types.js';
 
 let storage: MemoryStorageAdapter;

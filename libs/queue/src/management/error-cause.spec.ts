@@ -1,7 +1,7 @@
 import { expect, it } from '@jest/globals';
 import { shorten } from '../handler/failure-text.js';
 import type { Job } from '../job/job.js';
-import { replayedMessage } from '../saved/stored-messages.js';
+import { replayedMessage } from '../workflow/saved/stored-messages.js';
 import { causeOf } from './error-cause.js';
 
 function failed(message: string, change: Partial<Job> = {}): Job {

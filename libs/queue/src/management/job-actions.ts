@@ -7,7 +7,7 @@ import { toJob, type Job } from '../job/job.js';
 import { shown } from '../job/unreadable.js';
 import type { Log } from '../logging/log.js';
 import type { Warnings } from '../mistakes/warnings.js';
-import { changeWait, getIfAllowed } from '../saved/wait-changes.js';
+import { changeWait, getIfAllowed } from '../workflow/saved/wait-changes.js';
 import type { JobWaits } from '../waiting/job-waits.js';
 import type { BulkHost } from './bulk-changes.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './bulk-types.js';

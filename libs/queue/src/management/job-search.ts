@@ -4,7 +4,7 @@ import { checkInteger } from '@orchd/storage/internal';
 import { searchedKey } from '../job/composition.js';
 import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
-import { withListedFailures } from '../saved/final-failure.js';
+import { withListedFailures } from '../workflow/saved/final-failure.js';
 import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 import { approximateBytes, FIRST_PAGE_SIZE, MAX_PAGE_BYTES, nextPageSize, payloadTest, STEP_BYTES } from './payload-search.js';
 import { assertReadable, withPlaceholders } from '../job/unreadable.js';

@@ -1,6 +1,6 @@
 import type { WorkflowContext } from '../handler/durable-context.js';
 import type { HandlerOptions } from '../handler/handler.js';
-import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { Workflow } from '../workflow/workflow.fixture.js';
 
 const ONCE = { steps: { maxAttempts: 1 }, maxAttempts: 1 };
 const CONFLICT = { code: 'conflict' };

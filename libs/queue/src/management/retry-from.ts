@@ -1,9 +1,9 @@
 // The operator's side of a retry from a step. Only a worker can change saved values, so this stores a request for the next delivery.
 import { jobIsEmptied, OrchdError, InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
 import { requireCapability } from '@orchd/storage/internal';
-import { readFailure } from '../saved/final-failure.js';
-import { readNoRetry } from '../saved/no-retry.js';
-import { planRetry, readCalls, readLastRetry, sendRetryRequest, type PlannedRetry } from '../saved/retry-from.js';
+import { readFailure } from '../workflow/saved/final-failure.js';
+import { readNoRetry } from '../workflow/saved/no-retry.js';
+import { planRetry, readCalls, readLastRetry, sendRetryRequest, type PlannedRetry } from '../workflow/saved/retry-from.js';
 
 /** Resolves with the request that `retryFrom` would store, and changes nothing. */
 export async function prepareRetry(storage: StorageAdapter, id: string, from: unknown): Promise<{ epoch: number; plan: PlannedRetry }> {

@@ -5,9 +5,9 @@ import { SCHEDULED_AT_ENTRY, scheduledAt } from '@orchd/storage/internal';
 import { fingerprintOf } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import { assertDecrypted } from '../job/unreadable.js';
-import { awaitedMark } from '../saved/reserved.js';
-import { assertCopyable } from '../saved/copyable.js';
-import { copyKey, findCopy, markTree } from '../saved/no-retry.js';
+import { awaitedMark } from '../workflow/saved/reserved.js';
+import { assertCopyable } from '../workflow/saved/copyable.js';
+import { copyKey, findCopy, markTree } from '../workflow/saved/no-retry.js';
 
 /** The options of `QueueService.startOver`. */
 export interface StartOverOptions {

@@ -6,7 +6,7 @@ import type { JobRequest } from '../job/job-request.js';
 import type { QueueService } from '../queue.service.js';
 import { RemoteWorkers } from '../remote-workers/remote-workers.js';
 import { createQueue } from '../standalone/create-queue.js';
-import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { HOUR, Workflow } from '../workflow/workflow.fixture.js';
 import { SandboxFixture } from '../worker-pool/sandbox/sandbox.fixture.js';
 import { rejectTimestamp } from './timestamps.js';
 

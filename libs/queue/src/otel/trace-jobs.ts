@@ -4,8 +4,8 @@ import { JobSuspended } from '../handler/durable-context.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
 import type { Job } from '../job/job.js';
 import type { JobMiddlewareFunction } from '../middleware/middleware.js';
-import { OBSERVED_SIGNAL, ON_STEP_FAILED } from '../context/context-port.js';
-import type { DeliveryContext } from '../context/handler-context.js';
+import { OBSERVED_SIGNAL, ON_STEP_FAILED } from '../workflow/context-port.js';
+import type { DeliveryContext } from '../workflow/handler-context.js';
 import { messagingAttributes, recordFailure, tracerOf, type TracingOptions } from './spans.js';
 
 /** The options of {@link traceJobs}. */

@@ -10,7 +10,7 @@ import { rejectTimestamp } from '../mistakes/timestamps.js';
 import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
-import { ProgressBuffer } from '../context/progress-buffer.js';
+import { ProgressBuffer } from '../workflow/progress-buffer.js';
 import type { PoolCounters } from '../worker-pool/pool-snapshot.js';
 import type { RemoteRoster } from './remote-roster.js';
 

@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 import type { WorkflowContext } from '../handler/durable-context.js';
-import { Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { Workflow } from '../workflow/workflow.fixture.js';
 
 const ONCE = { steps: { maxAttempts: 1 }, maxAttempts: 1 };
 let w: Workflow;

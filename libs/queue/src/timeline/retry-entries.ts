@@ -1,7 +1,7 @@
 // Finds a job's manual retries. Only the latest one of a job with saved values is recorded (R40), but every retry resets the counters.
 import type { JobRecord, RecordedError } from '@orchd/storage/core';
-import type { StepNote } from '../saved/step-note.js';
-import { isExpiredMessage } from '../saved/stored-messages.js';
+import type { StepNote } from '../workflow/saved/step-note.js';
+import { isExpiredMessage } from '../workflow/saved/stored-messages.js';
 import type { TimelineEntry } from './timeline-types.js';
 
 /** A delivery of which a trace is left. */

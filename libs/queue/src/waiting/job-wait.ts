@@ -4,7 +4,7 @@ import { isTransient } from '../backoff/storage-retry.js';
 import { toJob, type Job } from '../job/job.js';
 import { assertReadable, hasEncryptedMessage, shown } from '../job/unreadable.js';
 import { nextTurn } from '../real-timers.js';
-import { withFailure } from '../saved/final-failure.js';
+import { withFailure } from '../workflow/saved/final-failure.js';
 import { aligned, keepAlive, MIN_POLL_MS, pollMs, type JobPoller } from './job-poller.js';
 import { markOf } from './marks.js';
 import { KEEP_MS, keptOutcomes, withResult, type Outcome } from './outcomes.js';

@@ -5,8 +5,8 @@
 import { hasCode, LIMITS } from '@orchd/storage/core';
 import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, AnyTransaction } from '@orchd/storage/core';
 import { checkObject } from '@orchd/storage/internal';
-import { AWAITED_ENTRY, awaitedMark, RESERVED } from '../saved/reserved.js';
-import { firstSaved } from '../saved/saved-values.js';
+import { AWAITED_ENTRY, awaitedMark, RESERVED } from '../workflow/saved/reserved.js';
+import { firstSaved } from '../workflow/saved/saved-values.js';
 
 /** The key of a request's {@link Mark}. A symbol is copied when middleware spreads the request, and is not part of its fingerprint. */
 export const AWAITED = Symbol('awaited');

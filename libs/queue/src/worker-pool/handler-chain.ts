@@ -7,7 +7,7 @@ import { ResultText, resultText } from '../job/result-text.js';
 import { runChain } from '../middleware/chain.js';
 import type { JobMiddlewareFunction } from '../middleware/middleware.js';
 import { TERMINATED, type Delivery } from './delivery.js';
-import { DeliveryContext } from '../context/handler-context.js';
+import { DeliveryContext } from '../workflow/handler-context.js';
 
 export type SandboxReply = ResultText | typeof TERMINATED;
 

@@ -9,7 +9,7 @@ import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { RemoteWorkers } from '../remote-workers/remote-workers.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
-import { latch } from './durable/workflow.fixture.js';
+import { latch } from '../workflow/workflow.fixture.js';
 import { turns, until } from './pool.fixture.js';
 
 const ID = 'order';

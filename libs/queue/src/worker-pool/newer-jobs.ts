@@ -1,8 +1,8 @@
 // Older code leaves newer jobs. A job saves the oldest version of its handler that may run it, and a process with an older one releases it.
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { jobLabel } from '../logging/log.js';
-import { RESERVED } from '../saved/reserved.js';
-import { firstSaved } from '../saved/saved-values.js';
+import { RESERVED } from '../workflow/saved/reserved.js';
+import { firstSaved } from '../workflow/saved/saved-values.js';
 import type { Delivery, NewerJob } from './delivery.js';
 import { FIRST_VERSION } from './step-pages.js';
 import { POLICY } from './policy.js';

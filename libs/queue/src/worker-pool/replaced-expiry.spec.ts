@@ -59,7 +59,7 @@ describe.each<[string, Partial<JobRequest>]>([
 });
 
 it('stores the time of such a request by the clock of a queue without workers, and of no other request', async () => {
-  const golden = JSON.parse(readFileSync(new URL('../saved/golden.json', import.meta.url), 'utf8')) as Record<string, object>;
+  const golden = JSON.parse(readFileSync(new URL('../workflow/saved/golden.json', import.meta.url), 'utf8')) as Record<string, object>;
   const clock = new ManualClock(1_893_456_000_000);
   const adapter = new MemoryStorageAdapter({ clock });
   const queue = await createQueue({ adapter, clock });

@@ -1,6 +1,6 @@
 import type { JobRecord, SavedPage, StorageAdapter } from '@orchd/storage/core';
-import { RESERVED } from '../saved/reserved.js';
-import { savedPage } from '../saved/saved-values.js';
+import { RESERVED } from '../workflow/saved/reserved.js';
+import { savedPage } from '../workflow/saved/saved-values.js';
 
 /** The version of a handler without the option `version`, and of a job that has saved none. */
 export const FIRST_VERSION = 1;

@@ -1,4 +1,4 @@
-// libs/queue/src/saved/FORMAT.md describes these signals. They are listed here because the queue and the API both need them.
+// libs/queue/src/workflow/saved/FORMAT.md describes these signals. They are listed here because the queue and the API both need them.
 import { NO_RETRY_SIGNAL } from '../contract/signals.js';
 
 /** A request to stop or move a wait is a signal, so that it is durable, moves with its job and is deleted with it. */

@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { z } from 'zod';
 import type { Handler, HandlerOptions } from '../../handler/handler.js';
 import type { JobMiddlewareFunction } from '../../middleware/middleware.js';
-import { latch } from '../durable/workflow.fixture.js';
+import { latch } from '../../workflow/workflow.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
 import { PoolFixture, turns, until } from '../pool.fixture.js';
 

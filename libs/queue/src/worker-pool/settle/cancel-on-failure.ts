@@ -2,9 +2,9 @@
 import { OrchdError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { jobWith } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
-import type { FinalFailure } from '../../saved/final-failure.js';
-import { RESERVED } from '../../saved/reserved.js';
-import { firstSaved } from '../../saved/saved-values.js';
+import type { FinalFailure } from '../../workflow/saved/final-failure.js';
+import { RESERVED } from '../../workflow/saved/reserved.js';
+import { firstSaved } from '../../workflow/saved/saved-values.js';
 import { cancelHeldJob } from '../held-calls.js';
 import { POLICY } from '../policy.js';
 

@@ -2,7 +2,7 @@ import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/sto
 import { isTransient } from '../../backoff/storage-retry.js';
 import { ResultText, resultText } from '../../job/result-text.js';
 import { inWords } from '../../logging/log.js';
-import { saveCleanUpResult } from '../../saved/clean-up-results.js';
+import { saveCleanUpResult } from '../../workflow/saved/clean-up-results.js';
 import type { DeliveryEvents } from '../delivery-events.js';
 
 /**

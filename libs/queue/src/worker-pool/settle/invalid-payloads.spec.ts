@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import type { HandlerOptions } from '../../handler/handler.js';
 import type { Schema } from '../../job/schema.js';
-import { HOUR, Workflow } from '../durable/workflow.fixture.js';
+import { HOUR, Workflow } from '../../workflow/workflow.fixture.js';
 import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
 
 const DELAYS_MS = [2000, 4000, 8000, 16_000, 32_000, 64_000];

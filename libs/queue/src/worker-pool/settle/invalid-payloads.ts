@@ -1,8 +1,8 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isUndecryptable } from '@orchd/storage/internal';
 import { isTransient } from '../../backoff/storage-retry.js';
-import { invalidStreak, isReserved, PROCESS_RECORDS, RESERVED, wasRetriedSince } from '../../saved/reserved.js';
-import { savedValues } from '../../saved/saved-values.js';
+import { invalidStreak, isReserved, PROCESS_RECORDS, RESERVED, wasRetriedSince } from '../../workflow/saved/reserved.js';
+import { savedValues } from '../../workflow/saved/saved-values.js';
 import { POLICY } from '../policy.js';
 
 export interface InvalidPayloadPlan {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
-import { isReserved, refusalStreak, RESERVED, wasRetriedSince } from '../../saved/reserved.js';
-import { firstSaved, savedValues } from '../../saved/saved-values.js';
+import { isReserved, refusalStreak, RESERVED, wasRetriedSince } from '../../workflow/saved/reserved.js';
+import { firstSaved, savedValues } from '../../workflow/saved/saved-values.js';
 import { POLICY } from '../policy.js';
 
 /** Limits the memory that jobs which went on in another process can take. */

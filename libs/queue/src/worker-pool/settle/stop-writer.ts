@@ -1,6 +1,6 @@
 import { waitAtMost } from '@orchd/storage/internal';
 import type { StorageAdapter } from '@orchd/storage/core';
-import { stoppedRunValue, type StoppedRun } from '../../saved/stopped-runs.js';
+import { stoppedRunValue, type StoppedRun } from '../../workflow/saved/stopped-runs.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
