@@ -4,7 +4,7 @@ import { RemoteWorkers } from '@orchd/queue/internal';
 import type { JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { ManualClock } from '@orchd/storage/testing';
 import { serveApi } from '../../apps/orchd/src/http/embedded-api.js';
-import { CALLS, type CallName } from '../../libs/storage/src/stream/protocol.js';
+import { CALLS, type CallName } from '../../libs/storage/src/remote-protocol/protocol.js';
 
 /** The backlog of the queue `own`, the backlog of another queue, the finished jobs, and the number of queues. */
 export const DIMENSIONS = ['own', 'other', 'finished', 'queues'] as const;

@@ -1,6 +1,6 @@
 import { expect, it } from '@jest/globals';
 import type { Job, WorkflowContext } from 'orchd';
-import { CALLS } from '../../libs/storage/src/stream/protocol.js';
+import { CALLS } from '../../libs/storage/src/remote-protocol/protocol.js';
 import { describeWith } from '../harness/index.js';
 import { HISTORY, LAST_RELEASE } from '../harness/releases.js';
 import { loadVersions, type Version } from './version.js';

@@ -7,7 +7,7 @@ import { createQueue, type StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { TcpProxy } from '../../libs/storage/src/outage/tcp-proxy.fixture.js';
 import { READABLE_RECORDS } from '../../libs/storage/src/encryption/shared-methods.js';
-import { CALLS } from '../../libs/storage/src/stream/protocol.js';
+import { CALLS } from '../../libs/storage/src/remote-protocol/protocol.js';
 import { describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { handlersOf, Secrets, SILENT, useHttp, useLibrary } from './application-data.js';

@@ -3,8 +3,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createQueue } from './standalone/index.js';
-import { outcomeOf, withResult } from './waiting/outcomes.js';
-import { RecentOutcomes } from './waiting/recent-outcomes.js';
+import { outcomeOf, withResult } from './results/outcomes.js';
+import { RecentOutcomes } from './results/recent-outcomes.js';
 import { PoolFixture } from './worker-pool/pool.fixture.js';
 
 const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };

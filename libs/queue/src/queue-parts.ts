@@ -22,9 +22,9 @@ import type { ScheduledQueue } from './schedule/declared-scheduler.js';
 import { FleetDefaults } from './schedule/fleet-defaults.js';
 import { Schedules } from './schedule/schedules.js';
 import { defaultClock } from './time/default-clock.js';
-import { JobResults } from './waiting/job-results.js';
-import { JobWaits } from './waiting/job-waits.js';
-import { EmptyWait, type ScheduleRunner, type UntilEmptyOptions, type WaitHost } from './waiting/until-empty.js';
+import { JobResults } from './results/job-results.js';
+import { JobWaits } from './results/job-waits.js';
+import { EmptyWait, type ScheduleRunner, type UntilEmptyOptions, type WaitHost } from './results/until-empty.js';
 import type { WorkerPool } from './worker-pool.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 

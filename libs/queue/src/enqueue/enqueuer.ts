@@ -3,7 +3,7 @@ import { scheduledAt } from '@orchd/storage/internal';
 import type { Warnings } from '../mistakes/warnings.js';
 import type { BatchEntry, JobRequest } from '../job/job-request.js';
 import type { EnqueueChain } from '../middleware/chain.js';
-import type { JobWaits } from '../waiting/job-waits.js';
+import type { JobWaits } from '../results/job-waits.js';
 import { mergeWarning } from '../worker-pool/handler-chain.js';
 import { CleanUpMerges } from './clean-up-merges.js';
 import { JobBatch } from './job-batch.js';

@@ -1,8 +1,8 @@
 import { LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
 import { setTimeout } from '../real-timers.js';
 import { defaultClock } from '../time/default-clock.js';
-import type { KnownInterest } from '../waiting/interest.js';
-import { OutcomePublisher } from '../waiting/outcome-publisher.js';
+import type { KnownInterest } from '../results/interest.js';
+import { OutcomePublisher } from '../results/outcome-publisher.js';
 import { EVENT_CHANNEL, FINAL_STATES, type ParentEvent, type WorkerEvent } from './live-event.js';
 import { inCleanContext, usableBytes } from '@orchd/storage/internal';
 

@@ -8,7 +8,7 @@ import { shown } from '../job/unreadable.js';
 import type { Log } from '../logging/log.js';
 import type { Warnings } from '../mistakes/warnings.js';
 import { changeWait, getIfAllowed } from '../workflow/saved/wait-changes.js';
-import type { JobWaits } from '../waiting/job-waits.js';
+import type { JobWaits } from '../results/job-waits.js';
 import type { BulkHost } from './bulk-changes.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './bulk-types.js';
 import { runBulk } from './bulk.js';

@@ -11,7 +11,7 @@ import type { NoRetry } from '../workflow/saved/no-retry.js';
 import { listSaved, type SavedList, type SavedListQuery } from '../workflow/saved/saved-values.js';
 import type { Timeline } from '../timeline/timeline-types.js';
 import { readTimeline } from '../timeline/timeline.js';
-import { checkedType } from '../waiting/results.js';
+import { checkedType } from '../results/results.js';
 import { Ancestry } from './ancestry.js';
 import { searchedKeys } from './job-filter.js';
 import { listJobs, searchJobs, toListedJobs, type JobSearch, type JobSearchResult } from './job-search.js';

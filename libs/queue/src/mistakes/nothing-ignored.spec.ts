@@ -10,8 +10,8 @@ import { QueueService } from '../queue.service.js';
 import { createQueue, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { OrchdTesting } from '../testing/orchd-testing.js';
 import { OrchdTestingModule } from '../testing/orchd-testing.module.js';
-import { JobWaits } from '../waiting/job-waits.js';
-import { ResultTimeoutError } from '../waiting/results.js';
+import { JobWaits } from '../results/job-waits.js';
+import { ResultTimeoutError } from '../results/results.js';
 import { until } from '../worker-pool/pool.fixture.js';
 
 @JobHandler('file.import', { maxAttempts: 2 })

@@ -1,5 +1,5 @@
 import { context, propagation, ROOT_CONTEXT, SpanKind, trace, type Context, type SpanContext } from '@opentelemetry/api';
-import { AWAITED } from '../waiting/marks.js';
+import { AWAITED } from '../results/marks.js';
 import { countJobs } from '../job/job.js';
 import { withTraceContext } from '../job/trace-context.js';
 import type { EnqueueMiddlewareFunction, EnqueueRequest } from '../middleware/middleware.js';

@@ -7,7 +7,7 @@ import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';
 import { rejectTimestamp } from '../mistakes/timestamps.js';
-import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
+import type { OutcomePublisher } from '../results/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { ProgressBuffer } from '../workflow/progress-buffer.js';

@@ -1,7 +1,7 @@
 import { OrchdError, type CheckedJob } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import { isFinal } from './transitions.js';
-import { matchesFingerprint } from '../engine/fingerprint.js';
+import { matchesFingerprint } from '../shared-rules/fingerprint.js';
 
 /**
  * The ids, dedupe keys and unique keys in use. They are reserved before the job is durable, so that two concurrent equal requests create one job (R11,

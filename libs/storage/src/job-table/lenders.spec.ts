@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 import { MemoryStorageAdapter } from '../adapters/memory/index.js';
-import { CHAIN_SHAPES, JobChain } from '../engine/job-chain.fixture.js';
+import { CHAIN_SHAPES, JobChain } from '../shared-rules/job-chain.fixture.js';
 import { JobStore } from './job-store.js';
 
 describe('the search for lenders in the job table', () => {

@@ -1,4 +1,4 @@
-import { LONG_SEARCH, MAX_SUMMARY_GROUPS, SUMMARY_STRIDE } from '../engine/ancestor-search.js';
+import { LONG_SEARCH, MAX_SUMMARY_GROUPS, SUMMARY_STRIDE } from '../shared-rules/ancestor-search.js';
 import { parentFamilyOf } from './family.js';
 import type { JobEntry, ParentLink } from './job-entry.js';
 import type { JobStore } from './job-store.js';

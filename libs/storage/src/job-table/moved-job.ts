@@ -5,7 +5,7 @@ import type { Now } from './job-event.js';
 import type { JobStore } from './job-store.js';
 import { inOrder } from './state-index.js';
 import { restartDelay } from './transitions.js';
-import { followsParents } from '../engine/export-order.js';
+import { followsParents } from '../shared-rules/export-order.js';
 
 /** Returns all jobs for another storage, in the order that {@link JobExport} requires. */
 export function exportJobs(jobs: JobStore, now: Now): JobExport {

@@ -1,5 +1,5 @@
 import type { PrunePolicy } from '../contract/index.js';
-import { OTHER_QUEUES, retentionRules } from '../engine/retention-rules.js';
+import { OTHER_QUEUES, retentionRules } from '../shared-rules/retention-rules.js';
 import type { JobEntry } from './job-entry.js';
 import type { StateIndex } from './state-index.js';
 

@@ -1,5 +1,5 @@
 // Decides whether a job of a group holds a slot (R19).
-import { DEBOUNCE_GROUP_PREFIX } from '../engine/debounce-group.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../shared-rules/debounce-group.js';
 import type { JobEntry } from './job-entry.js';
 
 export function holdsSlot(entry: JobEntry): boolean {

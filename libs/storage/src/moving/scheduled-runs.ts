@@ -1,6 +1,6 @@
 // An application that has started on both storages has enqueued the next run of each schedule in both, under the same id.
 import { hasCode, type MovedJob, type StorageAdapter } from '../contract/index.js';
-import { scheduledAt } from '../engine/run-ids.js';
+import { scheduledAt } from '../shared-rules/run-ids.js';
 
 /**
  * Resolves with true if the target has its own job for the same run of a schedule, so that the source's job is not needed. If the run has

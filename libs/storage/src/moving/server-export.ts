@@ -1,5 +1,5 @@
 // The part of an export that Redis and PostgreSQL share. Its memory depends on the largest jobs, but not on the number of jobs.
-import { followsParents } from '../engine/export-order.js';
+import { followsParents } from '../shared-rules/export-order.js';
 import { LIMITS, OrchdError } from '../contract/index.js';
 import type { CheckedSignalQuery, MovedJob, SavedKind, SavedValue, StorageAdapter, StoredSignal } from '../contract/index.js';
 

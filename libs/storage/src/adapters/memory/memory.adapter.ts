@@ -1,4 +1,10 @@
-import { LOCAL_CAPABILITIES, LocalStorageAdapter, type Journal, type LocalStorageOptions, type WriteReceipt } from '../../local/index.js';
+import {
+  LOCAL_CAPABILITIES,
+  LocalStorageAdapter,
+  type Journal,
+  type LocalStorageOptions,
+  type WriteReceipt,
+} from '../../in-process/index.js';
 
 const RECEIPT: WriteReceipt = { written: async () => undefined, durable: async () => undefined };
 

@@ -1,5 +1,5 @@
 import type { ListQuery, NewJob, StorageAdapter } from '../../contract/index.js';
-import { CHAIN_SHAPES, JobChain } from '../../engine/job-chain.fixture.js';
+import { CHAIN_SHAPES, JobChain } from '../../shared-rules/job-chain.fixture.js';
 import { claimBehindDueJobs } from '../../long-poll/due-jobs.fixture.js';
 import { ManualClock } from '../../testing/index.js';
 import { add, eventually, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';

@@ -1,5 +1,5 @@
 import type { JobRecord, NewJob, StorageAdapter } from '../../contract/index.js';
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import { add, eventually, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { InvalidArgumentError, type StorageCapabilities, type StorageHealth } from '../../contract/index.js';
 import { sleep } from '../../runtime/real-time.js';
-import { LOCAL_CAPABILITIES } from '../../local/journal.js';
+import { LOCAL_CAPABILITIES } from '../../in-process/journal.js';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../settings/storage.settings.js';
-import type { Connection } from '../../stream/connection.js';
-import { ForwardingAdapter } from '../../stream/forwarding-adapter.js';
-import type { CallName } from '../../stream/protocol.js';
-import { StorageClient } from '../../stream/storage-client.js';
+import type { Connection } from '../../remote-protocol/connection.js';
+import { ForwardingAdapter } from '../../remote-protocol/forwarding-adapter.js';
+import type { CallName } from '../../remote-protocol/protocol.js';
+import { StorageClient } from '../../remote-protocol/storage-client.js';
 import { dial, NoRouteError, RejectedError, type Target } from './dial.js';
 import { streamUrl } from './stream-url.js';
 

@@ -1,4 +1,4 @@
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import { GoldenMachine, readGolden, recordsIn, writeGolden } from './golden.fixture.js';
 
 /*

@@ -1,5 +1,5 @@
 import type { NewJob } from '../../contract/index.js';
-import { execute } from '../../stream/repeated-enqueue.js';
+import { execute } from '../../remote-protocol/repeated-enqueue.js';
 import { settled } from './log/log.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../contract/index.js';
 import type { JobEntry, JobEvent, JobTable } from '../../job-table/index.js';
-import type { DeletionHistory } from '../../stream/repeated-enqueue.js';
+import type { DeletionHistory } from '../../remote-protocol/repeated-enqueue.js';
 
 /** Between this many ids and twice as many are kept, which takes a few megabytes. */
 export const GENERATION_SIZE = 32_768;

@@ -1,7 +1,7 @@
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { OrchdError } from '../../contract/index.js';
-import type { RecordStore, StoredRecord } from '../../local/index.js';
+import type { RecordStore, StoredRecord } from '../../in-process/index.js';
 import { readFile, replaceFile, withFile, writeChunks, type FileSystem } from './log/disk/file-system.js';
 
 export const RECORDS_NAME = 'RECORDS';

@@ -1,6 +1,6 @@
-import { LocalStorageAdapter } from '../../local/index.js';
+import { LocalStorageAdapter } from '../../in-process/index.js';
 import { checkExpanded } from '../../settings/setting-slips.js';
-import type { DeletionHistory } from '../../stream/repeated-enqueue.js';
+import type { DeletionHistory } from '../../remote-protocol/repeated-enqueue.js';
 import { FolderJournal, type WalStorageOptions } from './journal.js';
 
 /**

@@ -1,4 +1,4 @@
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import type { JobRecord, JobsChange, ListQuery, OrchdError } from '../../contract/index.js';
 import assert from '../assert.js';
 import { rejectsField } from '../expectations.js';

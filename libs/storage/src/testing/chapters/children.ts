@@ -1,5 +1,5 @@
 import type { Lease, NewJob } from '../../contract/index.js';
-import { DEBOUNCE_GROUP_PREFIX } from '../../engine/debounce-group.js';
+import { DEBOUNCE_GROUP_PREFIX } from '../../shared-rules/debounce-group.js';
 import assert from '../assert.js';
 import { pending, rejects, rejectsField, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';

@@ -1,5 +1,5 @@
 import type { JobRecord, Lease, NewJob, ReleaseOptions } from '../../contract/index.js';
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import assert from '../assert.js';
 import { rejects, rejectsField, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';

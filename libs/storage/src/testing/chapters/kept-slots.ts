@@ -1,7 +1,7 @@
 import type { JobRecord } from '../../contract/index.js';
-import { LONG_SEARCH } from '../../engine/ancestor-search.js';
-import { MAX_LEADING_STARTS } from '../../engine/ranks.js';
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { LONG_SEARCH } from '../../shared-rules/ancestor-search.js';
+import { MAX_LEADING_STARTS } from '../../shared-rules/ranks.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import assert from '../assert.js';
 import { rejects, rejectsField } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';

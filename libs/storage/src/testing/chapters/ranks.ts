@@ -1,5 +1,5 @@
 import type { JobRecord, NewJob } from '../../contract/index.js';
-import { MAX_LEADING_STARTS } from '../../engine/ranks.js';
+import { MAX_LEADING_STARTS } from '../../shared-rules/ranks.js';
 import assert from '../assert.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';

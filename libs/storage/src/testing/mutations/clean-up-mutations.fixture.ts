@@ -1,4 +1,4 @@
-import { RETRIED_VALUE } from '../../engine/saved-values.js';
+import { RETRIED_VALUE } from '../../shared-rules/saved-values.js';
 import { cleanUps } from '../chapters/clean-ups.js';
 import { steps } from '../chapters/steps.js';
 import type { Mutation } from './fault.fixture.js';

@@ -1,5 +1,5 @@
 // The steps of a walk that adds clean-ups to everything that a walk with holds does.
-import { CLEAN_UP_VALUE } from '../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../shared-rules/saved-values.js';
 import { HELD_STEPS, HELD_WEIGHTS } from './held-steps.js';
 import { anyJob, cancelJob } from './steps.js';
 import type { Step } from './walk.js';

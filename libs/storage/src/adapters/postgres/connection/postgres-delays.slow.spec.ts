@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
 import { realClock } from '../../../runtime/real-time.js';
-import { ServedStorage } from '../../../stream/served-storage.fixture.js';
+import { ServedStorage } from '../../../remote-protocol/served-storage.fixture.js';
 import { ManualClock } from '../../../testing/index.js';
 import type { PostgresStorageOptions } from '../postgres-options.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import pg from 'pg';
 import type { JobRecord } from '../../../contract/index.js';
-import { CLEAN_UP_VALUE } from '../../../engine/saved-values.js';
+import { CLEAN_UP_VALUE } from '../../../shared-rules/saved-values.js';
 import { CANCEL } from '../management/job-changes.sql.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';

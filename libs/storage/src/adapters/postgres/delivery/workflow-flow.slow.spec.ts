@@ -1,8 +1,8 @@
 // What ranks and kept slots need on PostgreSQL in addition to the conformance kit.
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
-import { CHAIN_SHAPES, JobChain } from '../../../engine/job-chain.fixture.js';
-import { CLEAN_UP_VALUE } from '../../../engine/saved-values.js';
+import { CHAIN_SHAPES, JobChain } from '../../../shared-rules/job-chain.fixture.js';
+import { CLEAN_UP_VALUE } from '../../../shared-rules/saved-values.js';
 import { ManualClock } from '../../../testing/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';

@@ -1,5 +1,5 @@
 import type { Clock, RecordChange, RecordQuery, SharedRecord } from '../../../contract/index.js';
-import { RecordSweeper } from '../../../engine/record-sweeper.js';
+import { RecordSweeper } from '../../../shared-rules/record-sweeper.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { AWAIT_STANDBY, NOW, prepare, type Statement } from '../connection/statement.sql.js';
 

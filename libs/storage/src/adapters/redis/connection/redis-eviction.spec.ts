@@ -1,4 +1,4 @@
-import { memoryWarning } from '../../../engine/memory-warning.js';
+import { memoryWarning } from '../../../shared-rules/memory-warning.js';
 import { add, eventually, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
 import type { RedisStorageAdapter } from '../redis.adapter.js';

@@ -5,7 +5,7 @@ import { encodeOptions } from '../schema/format.js';
 import { ALL_ENTRIES, writeFields } from '../schema/job-fields.js';
 import { encodeSaved } from '../schema/record-codec.js';
 import { importJobs, stageSaved } from './import.lua.js';
-import { isFingerprintDigest } from '../../../engine/fingerprint.js';
+import { isFingerprintDigest } from '../../../shared-rules/fingerprint.js';
 
 /** Bounds the saved values that one script call stages. */
 const STAGING_STEP = { values: 500, characters: 2 ** 19 };

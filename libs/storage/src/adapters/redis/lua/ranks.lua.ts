@@ -1,4 +1,4 @@
-import { RANK } from '../../../engine/ranks.js';
+import { RANK } from '../../../shared-rules/ranks.js';
 import { lazyModule } from './script.js';
 
 /**

@@ -1,6 +1,6 @@
 import { CommandBatcher, ConcurrencyLimiter } from '../../../batching/command-batcher.js';
 import type { CheckedSignalQuery, SavedPage, SavedQuery, StoredSignal } from '../../../contract/index.js';
-import { startOfStep } from '../../../engine/saved-values.js';
+import { startOfStep } from '../../../shared-rules/saved-values.js';
 import { translate } from '../connection/reply-errors.js';
 import { saved } from '../lua/saved.lua.js';
 import type { Script, ScriptRunner } from '../lua/script.js';

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import type { ClaimRequest, LeaseHolder } from '../../../contract/index.js';
 import { sleep } from '../../../runtime/real-time.js';
-import type { CallName } from '../../../stream/protocol.js';
-import { StorageServer } from '../../../stream/storage-server.js';
+import type { CallName } from '../../../remote-protocol/protocol.js';
+import { StorageServer } from '../../../remote-protocol/storage-server.js';
 import type { WalStorageAdapter } from '../wal.adapter.js';
 import { isNobodyListening, OWNER_SOCKET, peerSocket, type DirectorySockets } from './directory-sockets.js';
 

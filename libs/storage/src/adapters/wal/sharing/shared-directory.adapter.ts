@@ -6,11 +6,11 @@ import { hasCode, OrchdError, type Durability, type StorageCapabilities, type St
 import { processWide } from '../../../runtime/process-wide.js';
 import { clearInterval, setInterval, sleep } from '../../../runtime/real-time.js';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../../settings/storage.settings.js';
-import { Connection } from '../../../stream/connection.js';
-import { ForwardingAdapter } from '../../../stream/forwarding-adapter.js';
-import { invoke, type CallName } from '../../../stream/protocol.js';
-import { execute, type DeletionHistory } from '../../../stream/repeated-enqueue.js';
-import { FIRST_PAUSE_MS, StorageClient } from '../../../stream/storage-client.js';
+import { Connection } from '../../../remote-protocol/connection.js';
+import { ForwardingAdapter } from '../../../remote-protocol/forwarding-adapter.js';
+import { invoke, type CallName } from '../../../remote-protocol/protocol.js';
+import { execute, type DeletionHistory } from '../../../remote-protocol/repeated-enqueue.js';
+import { FIRST_PAUSE_MS, StorageClient } from '../../../remote-protocol/storage-client.js';
 import type { WalStorageOptions } from '../journal.js';
 import { FolderLockedError } from '../log/disk/folder-lock.js';
 import { nodeFileSystem } from '../log/disk/node-file-system.js';

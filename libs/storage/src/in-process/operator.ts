@@ -1,5 +1,5 @@
 import { jobIsRunning, LIMITS } from '../contract/index.js';
-import { assertInStates } from '../engine/expected-states.js';
+import { assertInStates } from '../shared-rules/expected-states.js';
 import { NO_RETRY_SIGNAL } from '../contract/signals.js';
 import type {
   GroupOverride,

@@ -1,5 +1,5 @@
 import { RecordTable, type Clock, type RecordChange, type RecordQuery, type SharedRecord } from '../contract/index.js';
-import { RecordSweeper } from '../engine/record-sweeper.js';
+import { RecordSweeper } from '../shared-rules/record-sweeper.js';
 import type { Journal } from './journal.js';
 import type { MovedRecord } from '../contract/job-transfer.js';
 

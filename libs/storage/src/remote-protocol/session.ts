@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { InvalidArgumentError, OrchdError, type ClaimRequest } from '../contract/index.js';
 import { setDeadline } from '../runtime/deadline.js';
-import { SAVED_PAGE_BYTES } from '../engine/saved-values.js';
+import { SAVED_PAGE_BYTES } from '../shared-rules/saved-values.js';
 import { Channel, type Message } from './channel.js';
 import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
 import type { RepeatableClaims } from './repeatable-claims.js';
