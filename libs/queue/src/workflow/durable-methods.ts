@@ -1,5 +1,5 @@
 import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
-import { fatal, invalidArgument, strictJson } from '../handler/context-errors.js';
+import { invalidArgument, strictJson } from '../handler/context-errors.js';
 import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../handler/durable-context.js';
 import { failureText } from '../handler/failure-text.js';
 import type { JobContext } from '../handler/job-context.js';
@@ -24,10 +24,10 @@ import { listed } from './shape-warnings.js';
 import { StepLog } from './step-log.js';
 import { Steps } from './steps/steps.js';
 import { Waits } from './waits/waits.js';
+import { WorkflowExit } from './workflow-exit.js';
 
 const CURSOR = 'cursor';
 const RACE = pseudoCall('sleep', 'race');
-const FINISHED = 'the handler has already finished';
 /** A message and the names of its job must fit in one broadcast. */
 const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
@@ -36,12 +36,6 @@ type ChildrenOptions = NonNullable<Parameters<WorkflowContext['children']>[2]>;
 interface SignalOptions {
   readonly timeoutMs?: number;
   readonly signal?: string | SignalDefinition;
-}
-
-/** The state of the calls at the moment when the handler returned or threw. */
-interface Ending {
-  readonly forgotten: readonly Call[];
-  readonly isReacting: boolean;
 }
 
 /** The durable methods of `WorkflowContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
@@ -53,11 +47,11 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
   readonly #fanOut: FanOut;
   readonly #waits: Waits;
   readonly #races: Races;
+  readonly #exit: WorkflowExit;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
   #isCursorInDoubt = false;
   #hasDroppedMessage = false;
-  #ending: Ending | undefined;
 
   constructor(
     private readonly port: ContextPort,
@@ -70,7 +64,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     this.#waits = new Waits(port, job, this.#log, scheduler, this.#history);
     this.#steps = new Steps(port, job, this.#log, scheduler, this.#history, this.#waits);
     this.#races = new Races(scheduler, this.#waits, this.#steps.responses);
-    port.exit = { finished: () => this.#finished(), returned: () => this.#returned(), threw: (thrown) => this.#threw(thrown) };
+    port.exit = this.#exit = new WorkflowExit(port, scheduler, this.#steps, this.#waits);
   }
 
   /** Whether a shutdown has kept a step from starting, or the job is about to be released. */
@@ -163,48 +157,6 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     }
   };
 
-  #finished(): Ending {
-    const { calls } = this.#scheduler;
-    return (this.#ending ??= { forgotten: calls.forgotten(), isReacting: calls.isReacting });
-  }
-
-  async #returned(): Promise<void> {
-    const forgotten = this.#scheduler.isClosed ? [] : this.#finished().forgotten;
-    this.#scheduler.moves.note();
-    this.#waits.busy.moved();
-    this.#waits.overtaking.watch();
-    if (forgotten.length === 0) this.#steps.stopWaiting();
-    if (this.#waits.busy.release) await this.#waits.busy.release;
-    // The handler may not have awaited a step that was kept from starting, and the job must be neither done nor undone without that step.
-    if (this.#steps.stopped) await this.#steps.stopped;
-    if (forgotten.length > 0) throw fatal(new Error(`the handler returned too early: it did not await ${listed(forgotten)}`));
-    this.#scheduler.warnOfPending();
-    if (!this.port.signals.protectsSteps) return;
-    this.#scheduler.close(new Error(FINISHED));
-    await this.#scheduler.idle();
-  }
-
-  async #threw(thrown: unknown): Promise<unknown> {
-    const { signals } = this.port;
-    const { isReacting } = this.#finished();
-    this.#scheduler.moves.note(thrown);
-    const { release } = this.#waits.busy;
-    if (release) return release.then(() => thrown).catch((error: unknown) => error);
-    if (this.#steps.stopped && !this.#steps.isFailure(thrown)) await this.#steps.stopped.catch(() => undefined);
-    // Branches of the handler that are still running must not start a step or a wait.
-    const refusal = new Error(FINISHED);
-    this.#scheduler.close(refusal);
-    this.#waits.overtaking.watch();
-    await this.#steps.finishRunning(refusal);
-    // A cancellation that makes one branch throw leaves the others their second to finish, unless they may share the handler's signal.
-    const hasGrace = !signals.protectsSteps && signals.isCancelled && signals.readsOutsideSteps === 0;
-    if (hasGrace) void handled(this.port.call('awaitSteps', {}));
-    // A clean-up needs the values of all running steps, however long they take (W5).
-    if (signals.protectsSteps || hasGrace) await this.#scheduler.idle();
-    // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
-    return signals.signal.aborted ? thrown : this.#steps.unwind(thrown, isReacting).catch(() => thrown);
-  }
-
   #wait<T>(kind: Call['kind'], name: string, work: (call: Call) => Promise<T>): Promise<T> {
     const call = this.#scheduler.enter(kind, name);
     return this.#races.admit(call, this.#settle(call, work));
@@ -222,7 +174,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
           throw error;
         });
         // A call that outlasts the handler was not its response to a failure.
-        if (!this.#ending) this.#steps.responses.succeeded(call);
+        if (!this.#exit.hasFinished) this.#steps.responses.succeeded(call);
         return value;
       } catch (error) {
         if (!this.port.hasReturned) throw error;

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { bareText, environmentText } from '../settings/setting-text.js';
+import { bareText } from '../settings/setting-text.js';
+import { environmentText } from '../settings/environment.js';
 import type { Credentials, LoginAttempt, LoginSource } from './login-source.js';
 
 /** Separates the login in a URL from what identifies its server and database. Throws if the URL is invalid. */

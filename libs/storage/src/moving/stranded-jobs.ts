@@ -1,5 +1,5 @@
 // Warns at startup if a change of the storage setting has left jobs behind, or brings outdated ones back.
-import { environmentName, environmentText } from '../settings/setting-text.js';
+import { environmentName, environmentText } from '../settings/environment.js';
 import type { ResolvedStorageSettings, StorageSettings } from '../settings/storage.settings.js';
 import { describeStorage, flagsOf, migratedError, type StorageSite } from './storage-site.js';
 

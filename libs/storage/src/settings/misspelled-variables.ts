@@ -1,5 +1,5 @@
 import { nameDistance } from './name-distance.js';
-import { bareName, environmentText } from './setting-text.js';
+import { bareName, environmentText } from './environment.js';
 
 /** Kubernetes sets these variables in every pod for Services with names such as `orchd` or `orchd-redis`. */
 const SERVICE_LINK = /^ORCHD_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/;

@@ -1,7 +1,7 @@
 // Rejects the settings with which a process would otherwise store its jobs in the wrong place, or in plain text.
 import { InvalidArgumentError } from '../contract/errors.js';
 import { misspelledVariables } from './misspelled-variables.js';
-import { environmentName, environmentText } from './setting-text.js';
+import { environmentName, environmentText } from './environment.js';
 import { STORAGE_SETTINGS, type StorageFlags, type StorageSettings } from './storage.settings.js';
 
 const SERVERS = ['redis', 'postgres', 'remote'] as const;

@@ -1,4 +1,5 @@
-import { durationMs, environmentText } from './setting-text.js';
+import { durationMs } from './setting-text.js';
+import { environmentText } from './environment.js';
 
 describe('environmentText', () => {
   const withBoth = (name: string, file: string): string | undefined =>

@@ -9,18 +9,17 @@ import {
   bareText,
   duration,
   durationOrForever,
-  environmentName,
   folder,
   integer,
   oneOf,
   onOff,
-  readVariable,
   shownText,
   size,
   withFlags,
   type SettingDefinition,
   type SettingParser,
 } from './setting-text.js';
+import { environmentName, readVariable } from './environment.js';
 
 /** The built-in storages. */
 export const STORAGE_KINDS = ['wal', 'redis', 'postgres', 'remote', 'memory'] as const;

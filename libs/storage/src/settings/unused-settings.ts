@@ -1,5 +1,5 @@
 import { isSwappable } from './mistaken-settings.js';
-import { environmentName, environmentText, missingUrlFileWarning } from './setting-text.js';
+import { environmentName, environmentText, missingUrlFileWarning } from './environment.js';
 import { keysInCode, resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
 import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 

@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { RedisOptions } from 'ioredis';
 import { InvalidArgumentError } from '../../../contract/index.js';
-import { checkUtf8 } from '../../../settings/setting-text.js';
+import { checkUtf8 } from '../../../settings/environment.js';
 import type { PemSetting, RedisAccess } from '../../../settings/storage.settings.js';
 import { parseRedisUrl } from './redis-url.js';
 
