@@ -235,7 +235,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
     await page.locator('#timeline code', { hasText: pdf }).waitFor();
     const result = page.locator('section:has(> h2:text-is("Result")) .tree');
-    expect((await result.innerText()).split('\n')).toEqual([`pdf: ${pdf}`, `ids ${ids}`, 'shops 1 items', '0', `prices: ${lost}`]);
+    expect((await result.innerText()).split('\n')).toEqual([`pdf: ${pdf}`, `ids ${ids}`, 'shops 1 item', '0', `prices: ${lost}`]);
     await result.getByText(ids).click();
     expect(await result.innerText()).toContain('99: 99');
     expect(complaints).toEqual([]);
