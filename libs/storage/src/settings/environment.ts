@@ -55,8 +55,7 @@ function fileOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
 }
 
 /**
- * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, white space, comment
- * lines, `export`, `set` or `$env:` in front of a name. A variable with the exact name takes precedence.
+ * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, `export`, `set` or `$env:` in front of a name. A variable with the exact name takes precedence.
  */
 export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const bare: NodeJS.ProcessEnv = {};
@@ -68,10 +67,7 @@ export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 export function bareName(name: string): string {
-  return name
-    .slice(name.trimEnd().lastIndexOf('\n') + 1)
-    .trim()
-    .replace(/^(export\s+|set\s+|\$env:)/i, '');
+  return name.trim().replace(/^(export\s+|set\s+|\$env:)/i, '');
 }
 
 function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
