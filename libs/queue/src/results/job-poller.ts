@@ -56,8 +56,7 @@ export class JobPoller {
       let wake!: () => void;
       const woken = new Promise<void>((resolve) => (wake = resolve));
       // Subscribe before reading, so that no event is missed in between.
-      const sleepers = this.#sleepers.get(id) ?? new Set();
-      this.#sleepers.set(id, sleepers.add(wake));
+      const sleepers = this.#sleepers.getOrInsert(id, new Set()).add(wake);
       signal?.addEventListener('abort', wake);
       try {
         const delayMs = await step(wake);

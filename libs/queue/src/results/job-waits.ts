@@ -159,8 +159,7 @@ export class JobWaits implements WaitHost {
 
   async #run(wait: JobWait, { id, timeoutMs }: WaitPlan, signal: AbortSignal | undefined, announces: boolean): Promise<Job | null> {
     const isKnown = timeoutMs > 0 && !this.#isClosed && typeof id === 'string' && ID_PATTERN.test(id);
-    const waits = this.#waits.get(id) ?? new Set();
-    this.#waits.set(id, waits.add(wait));
+    const waits = this.#waits.getOrInsert(id, new Set()).add(wait);
     if (isKnown) this.interest.add(id, this.clock.monoMs() + timeoutMs);
     if (isKnown && announces) this.announce(id);
     // A notice may be sent before the first wait has subscribed.

@@ -42,8 +42,7 @@ export function callPromise<T>(outcome: Promise<T>, onAwaited: () => void): Prom
 
 function adopt<T>(promise: Promise<T>, outcome: Promise<unknown>, onAwaited: () => void): Promise<T> {
   const base = Object.getPrototypeOf(promise) as Promise<unknown>;
-  if (!prototypes.has(base)) prototypes.set(base, extend(base));
-  const adopted = Object.setPrototypeOf(promise, prototypes.get(base)!) as CallPromise<T>;
+  const adopted = Object.setPrototypeOf(promise, prototypes.getOrInsertComputed(base, extend)) as CallPromise<T>;
   adopted[OUTCOME] = outcome;
   adopted[ON_AWAITED] = onAwaited;
   return adopted;

@@ -60,7 +60,7 @@ export class PendingCalls {
 
   /** Whether the handler is still reacting to its last outcome, without having awaited a timer or I/O. */
   get isReacting(): boolean {
-    return [...this.#recent].some((call) => !this.#pending.has(call));
+    return !this.#recent.isSubsetOf(this.#pending);
   }
 
   /** What the code that is running now has received. */

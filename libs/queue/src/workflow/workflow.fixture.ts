@@ -11,8 +11,8 @@ export const HOUR = 3_600_000;
 type Move = string | [string, unknown] | number;
 
 export function latch(): { promise: Promise<void>; open: () => void } {
-  let open!: () => void;
-  return { promise: new Promise((resolve) => (open = resolve)), open };
+  const { promise, resolve: open } = Promise.withResolvers<void>();
+  return { promise, open };
 }
 
 /** One job, whose handler can be replaced between its deliveries. */

@@ -182,8 +182,7 @@ export class LocalPendingClaims {
   #wait(request: ClaimRequest, waitMs: number): Promise<JobRecord[]> {
     const { clock } = this.options;
     const { queue, signal } = request;
-    const claims = this.#queues.get(queue) ?? new Set();
-    this.#queues.set(queue, claims);
+    const claims = this.#queues.getOrInsertComputed(queue, () => new Set());
     return new Promise((resolve) => {
       const deadlineMs = clock.monoMs() + waitMs;
       let stopTimer = (): void => undefined;

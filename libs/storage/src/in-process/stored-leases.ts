@@ -37,7 +37,7 @@ export class StoredLeases {
   start(entry: JobEntry): void {
     const [key, leaseMs] = entry.detail!.holder!;
     this.#byId.set(entry.id, { entry, key, expiresAtMs: leaseMs === 0 ? Infinity : this.#nowMs() + leaseMs });
-    this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(entry));
+    this.#byKey.getOrInsertComputed(key, () => new Set()).add(entry);
     if (leaseMs > 0 && this.#stopTimer === null) this.#setTimer();
   }
 

@@ -253,8 +253,7 @@ describe('when the server stops', () => {
   });
 
   it('repeats any call on the next server after a bye, and listens to broadcasts again', async () => {
-    let receive!: (text: string) => void;
-    const received = new Promise((resolve) => (receive = resolve));
+    const { promise: received, resolve: receive } = Promise.withResolvers<string>();
     await client.onBroadcast('news', receive);
     const stopped = served.stop();
     const paused = client.pause('q');

@@ -13,8 +13,8 @@ function* numbers(count: number, type = 'echo'): Generator<JobRequest> {
 }
 
 function latch(): { promise: Promise<void>; open: () => void } {
-  let open!: () => void;
-  return { promise: new Promise((resolve) => (open = resolve)), open };
+  const { promise, resolve: open } = Promise.withResolvers<void>();
+  return { promise, open };
 }
 
 describe('a durable handler', () => {

@@ -113,9 +113,8 @@ export class SignalWaits {
   }
 
   #noteTaken({ signal, seq, skipped = [] }: SignalState): void {
-    const taken = this.#taken?.get(signal) ?? new Set();
-    for (const each of [{ seq }, ...skipped]) if (each.seq !== undefined) taken.add(each.seq);
-    this.#taken?.set(signal, taken);
+    const taken = this.#taken?.getOrInsert(signal, new Set());
+    for (const each of [{ seq }, ...skipped]) if (each.seq !== undefined) taken?.add(each.seq);
   }
 
   async #received(signal: string, { seq, at, text }: NonNullable<WaitStatus['signal']>, schema: Schema | undefined): Promise<SignalState> {
