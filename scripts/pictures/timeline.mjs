@@ -1,4 +1,4 @@
-// Retakes docs/timeline.png by running examples/documents. Run `npm run build` first, at the root and in that example.
+// Retakes docs/timeline.png by running examples/documents. Run `npm run build` first.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -8,8 +8,8 @@ import { chromium } from 'playwright-core';
 import { root } from '../run.mjs';
 
 const env = { PORT: '38470', MODEL_PORT: '38471', DATA_DIR: mkdtempSync(join(tmpdir(), 'orchd-picture-')) };
-const cwd = join(root, 'examples/documents/dist');
-const [model, web, worker] = ['mock-model.js', 'web.js', 'worker.js'].map((file) =>
+const cwd = join(root, 'examples/documents/src');
+const [model, web, worker] = ['mock-model.ts', 'web.ts', 'worker.ts'].map((file) =>
   spawn(process.execPath, [file], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] }),
 );
 const listening = [model, web].map(({ stdout }) => once(stdout, 'data', { signal: AbortSignal.timeout(60_000) }));

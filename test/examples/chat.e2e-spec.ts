@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
-import { compileExample } from '../harness/compile-example.js';
+import { copyExample } from '../harness/examples.js';
 import { call, command, describeWith, eventually, freePort } from '../harness/index.js';
 import { startNginx } from '../harness/nginx.js';
 
@@ -23,7 +23,7 @@ describeWith([CHROMIUM], 'examples/chat', () => {
 
   async function start(): Promise<void> {
     let output = '';
-    app = spawn(process.execPath, ['dist/main.js'], { cwd: folder, env: { PORT: String(port) } });
+    app = spawn(process.execPath, ['src/main.ts'], { cwd: folder, env: { PORT: String(port) } });
     for (const stream of [app.stdout!, app.stderr!]) stream.setEncoding('utf8').on('data', (text: string) => (output += text));
     await eventually('the application to listen', () => {
       if (app.exitCode !== null) throw new Error(`the application exited: ${output}`);
@@ -44,7 +44,7 @@ describeWith([CHROMIUM], 'examples/chat', () => {
   }
 
   beforeAll(async () => {
-    folder = compileExample('chat');
+    folder = copyExample('chat');
     port = await freePort();
     await start();
   });
@@ -91,19 +91,19 @@ describeWith([CHROMIUM], 'examples/chat', () => {
       await once(server.listen(0, '127.0.0.1'), 'listening');
       await kill('SIGKILL');
       writeFileSync(
-        join(folder, 'dist/mock-model.js'),
+        join(folder, 'src/mock-model.ts'),
         `export async function* askModel(prompt, signal) {
           const { body } = await fetch('http://127.0.0.1:${(server.address() as AddressInfo).port}', { signal });
           yield* body.pipeThrough(new TextDecoderStream());
         }`,
       );
       // Many applications already compress their responses when they add the example's routes.
-      renameSync(join(folder, 'dist/web.js'), join(folder, 'dist/routes.js'));
+      renameSync(join(folder, 'src/web.ts'), join(folder, 'src/routes.ts'));
       writeFileSync(
-        join(folder, 'dist/web.js'),
+        join(folder, 'src/web.ts'),
         `import compression from 'compression';
         import express from 'express';
-        import { createApp as createRoutes } from './routes.js';
+        import { createApp as createRoutes } from './routes.ts';
         export const createApp = (queue) => express().use(compression(), createRoutes(queue));`,
       );
       await start();

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
-import { compileExample } from '../harness/compile-example.js';
+import { copyExample } from '../harness/examples.js';
 import { call, describeWith, eventually, freePort } from '../harness/index.js';
 
 // The pipeline runs in several processes, and waits for real rate limits.
@@ -22,7 +22,7 @@ let port: number;
 let env: NodeJS.ProcessEnv;
 
 function start(name: Name): void {
-  const child = spawn(process.execPath, [`dist/${name}.js`], { cwd: folder, env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [`src/${name}.ts`], { cwd: folder, env, stdio: ['ignore', 'pipe', 'inherit'] });
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output[name] += text));
   processes.set(name, child);
 }
@@ -45,7 +45,7 @@ const callsOf = (customer: string, status: number) =>
   output['mock-model'].split('\n').filter((line) => line === `${customer} ${status}`).length;
 
 beforeAll(async () => {
-  folder = compileExample('documents');
+  folder = copyExample('documents');
   port = await freePort();
   env = { PORT: String(port), MODEL_PORT: String(await freePort()) };
   for (const name of ['mock-model', 'web'] as const) start(name);

@@ -8,7 +8,7 @@ import pg from 'pg';
 import { chromium } from 'playwright-core';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { BROWSER, CHROMIUM } from '../harness/browser.js';
-import { compileExample } from '../harness/compile-example.js';
+import { compileExample } from '../harness/examples.js';
 import { call, describeWith, eventually, freePort } from '../harness/index.js';
 
 const SOURCE = join(import.meta.dirname, '../../examples/saas');

@@ -1,7 +1,7 @@
 import { defineJob } from 'orchd';
 import { z } from 'zod';
-import { streamAnswer } from './answer-stream.js';
-import { askModel } from './mock-model.js';
+import { streamAnswer } from './answer-stream.ts';
+import { askModel } from './mock-model.ts';
 
 export const answer = defineJob('chat.answer', {
   payload: z.object({ owner: z.string(), prompt: z.string().trim().min(1).max(2000) }),

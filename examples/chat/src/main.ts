@@ -1,6 +1,6 @@
 import { createQueue } from 'orchd';
-import { writeAnswer } from './jobs.js';
-import { createApp } from './web.js';
+import { writeAnswer } from './jobs.ts';
+import { createApp } from './web.ts';
 
 const { DATA_DIR = './data', PORT = '3000' } = process.env;
 

@@ -2,8 +2,8 @@ import express, { type ErrorRequestHandler, type Express, type Request } from 'e
 import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { OrchdError, type QueueService } from 'orchd';
-import { followAnswer } from './answer-stream.js';
-import { answer } from './jobs.js';
+import { followAnswer } from './answer-stream.ts';
+import { answer } from './jobs.ts';
 
 const STATUS: Record<string, number> = { invalid_argument: 400, not_found: 404, already_finished: 409 };
 

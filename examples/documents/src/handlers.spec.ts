@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
 import { createTestQueue, type TestQueue } from 'orchd/testing';
-import { jobOptions, type Services } from './handlers.js';
-import { approval, review } from './jobs.js';
+import { jobOptions, type Services } from './handlers.ts';
+import { approval, review } from './jobs.ts';
 
 const callModel = jest.fn<Services['callModel']>();
 const publish = jest.fn<Services['publish']>();

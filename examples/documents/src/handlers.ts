@@ -1,5 +1,5 @@
 import { RateLimited } from 'orchd';
-import { approval, readPage, review } from './jobs.js';
+import { approval, readPage, review } from './jobs.ts';
 
 /** The outside world, which the unit tests replace. */
 export interface Services {

@@ -2,7 +2,7 @@ import express, { type ErrorRequestHandler } from 'express';
 import { fileURLToPath } from 'node:url';
 import { createQueue, OrchdError } from 'orchd';
 import { createHandler } from 'orchd/http';
-import { approval, review } from './jobs.js';
+import { approval, review } from './jobs.ts';
 
 const { DATA_DIR = './data', PORT = '3000' } = process.env;
 const STATUS: Record<string, number> = { invalid_argument: 400, not_found: 404, already_finished: 409 };

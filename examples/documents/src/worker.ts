@@ -1,5 +1,5 @@
 import { createQueue } from 'orchd';
-import { jobOptions } from './handlers.js';
+import { jobOptions } from './handlers.ts';
 
 const { DATA_DIR = './data', MODEL_PORT = '4000' } = process.env;
 
