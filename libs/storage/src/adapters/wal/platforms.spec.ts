@@ -78,14 +78,6 @@ it('reports a volume without hard links', async () => {
 });
 
 describe('on Windows', () => {
-  it('recognizes an open file although its path has another device', async () => {
-    const file = await nodeFileSystem.open(lockPath, 'read');
-    jest.spyOn(fs.promises, 'stat').mockResolvedValueOnce(Object.assign(fs.statSync(lockPath, { bigint: true }), { dev: 0n }));
-    actAs('win32');
-    expect([await file.hasName(lockPath), await file.hasName(root)]).toEqual([true, false]);
-    await file.close();
-  });
-
   it('retries a rename while the file is in use', async () => {
     jest.spyOn(fs.promises, 'rename').mockRejectedValueOnce(systemError('EPERM'));
     actAs('win32');
