@@ -120,7 +120,9 @@ export class Waits {
 
     // Of two waits for one signal, the older one may have lost a race, so the newest wait comes first.
     const waits = pending.toSorted((a, b) => b.call.after.outcomes - a.call.after.outcomes);
-    const isConcurrent = waits.length > 1 || waits[0]!.state.isOpen === true || calls.isOutlived(round[0]!);
+    // A wait can lose a `ctx.race` before its first look. Without a turn of its own, a replay would put it before the winner.
+    const { call, state } = waits[0]!;
+    const isConcurrent = waits.length > 1 || state.isOpen === true || call.races !== undefined || calls.isOutlived(call);
     const winner = saved && waits.length === 1 ? undefined : await this.#findWinner(waits, isConcurrent);
     if (winner) return winner.call.kind !== 'signal' || hasOutcome(winner) ? this.#resolve(winner) : 'undecided';
     const isEarly = !this.#winners.hasWinner && !this.overtaking.hasRunStep && round.some((call) => this.#resumed.has(call));
