@@ -1,7 +1,7 @@
 // A blank is a position in an error at which the jobs of a group can have different values.
 import type { BlankDto } from '../monitoring/stats.dto.js';
 
-/** A blank with more values than this holds ids, which do not tell faults apart. */
+/** A blank with more values than this holds ids, which do not distinguish faults. */
 export const MAX_VALUES = 5;
 
 /** Adds up the jobs of equal values, and sorts the most frequent value first. */

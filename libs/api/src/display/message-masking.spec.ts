@@ -15,6 +15,10 @@ it.each([
   ],
   [String.raw`sent "{\"password\":\"a\",\"n\":1}"`, String.raw`sent "{\"password\":\"[secret]\",\"n\":1}"`],
   ["sent { pwd: 'a', user: 'ada',\n    token: 'b' }", "sent { pwd: '[secret]', user: 'ada',\n    token: '[secret]' }"],
+  ["sent {password: 'a',user:'ada',token:'b'}", "sent {password: '[secret]',user:'ada',token:'[secret]'}"],
+  ["login:\n  password: 'a'", "login:\n  password: '[secret]'"],
+  ['sent { "password" : "a", pwd: `b\'"` }', 'sent { "password" : "[secret]", pwd: `[secret]` }'],
+  ["sent Map(1) { 'token' => 'a' }", "sent Map(1) { 'token' => '[secret]' }"],
   [`Unexpected token: '<' in {"password":"","tokens":"3"}`, `Unexpected token: '<' in {"password":"","tokens":"3"}`],
   ['https://a.org/ at file:///app/a.js:1:2 in /tmp/a', 'https://a.org/ at file:///app/a.js:1:2 in /tmp/a'],
 ])('masks %s for a reader, and changes nothing the second time', (text, expected) => {

@@ -4,6 +4,7 @@ import { causeOf } from '@orchd/queue/internal';
 import { addBlanks, mixedBlanks } from '../display/index.js';
 import { maskMessages } from '../display/message-masking.js';
 import { blanksOf } from './error-blanks.js';
+import { labelOf } from './error-causes.js';
 import type { BlankDto } from './stats.dto.js';
 
 function blanksIn(...messages: string[]): BlankDto[] {
@@ -47,6 +48,15 @@ it.each([
 ])('hides the credential in %j', (message) => {
   const blanks = blanksIn(...['1', '2'].map((n) => message.replaceAll('#', n)));
   expect(JSON.stringify(blanks)).toMatch(/^(?!.*planted).*\[secret]/);
+});
+
+it.each([
+  "invalid login:\n{ user: 'ada',\n  password: 'planted' }",
+  "no access with password='planted' for ada",
+  'POST https://a.example/hooks/planted failed',
+])('hides from a reader the credential in the label of %j', (message) => {
+  const label = labelOf([{ cause: causeOf({ state: 'dead', error: { message } } as Job)! }]);
+  expect(JSON.stringify(maskMessages({ errors: [label] }))).toMatch(/^(?!.*planted).*\[secret]/);
 });
 
 it('does not reveal that a password equals a visible value', () => {

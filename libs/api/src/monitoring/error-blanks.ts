@@ -17,7 +17,7 @@ interface Tally {
  */
 export function blanksOf(same: readonly Cause[], minValues = 1): BlankDto[] {
   const masked = new Map<Cause, string>();
-  const maskOnce = (cause: Cause): string => masked.get(cause) ?? masked.set(cause, maskLines(cause)).get(cause)!;
+  const maskOnce = (cause: Cause): string => masked.getOrInsertComputed(cause, maskLines);
   return (['firstLine', 'reason'] as const).flatMap((line) => {
     const blanks: BlankDto[] = [];
     for (let index = 1; index < (same[0]?.[line]?.length ?? 0); index += 2) {
@@ -38,17 +38,14 @@ function tally(same: readonly Cause[], valueOf: (cause: Cause) => string | undef
   for (const cause of same) {
     const value = valueOf(cause);
     if (value === undefined) return new Map();
-    const known = tallies.get(value);
-    if (known) known.jobs++;
-    else tallies.set(value, { cause, jobs: 1 });
+    tallies.getOrInsert(value, { cause, jobs: 0 }).jobs++;
     if (tallies.size > MAX_VALUES) return new Map();
   }
   return tallies;
 }
 
-/** The comma stands in for the lines between the two, because the last line can be a member of an object that they start. */
 function maskLines({ firstLine, reason = [] }: Cause): string {
-  return maskMessage(`${firstLine.join('')}\n, ${reason.join('')}`);
+  return maskMessage(`${firstLine.join('')}\n${reason.join('')}`);
 }
 
 /**
