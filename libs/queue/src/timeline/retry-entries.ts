@@ -1,7 +1,7 @@
 // Finds a job's manual retries. Only the latest one of a job with saved values is recorded (R40), but every retry resets the counters.
 import type { JobRecord, RecordedError } from '@orchd/storage/core';
 import type { StepNote } from '../workflow/saved/step-note.js';
-import { isExpiredMessage } from '../workflow/saved/stored-messages.js';
+import { isExpiredMessage, mentionsCancellation } from '../workflow/saved/stored-messages.js';
 import type { TimelineEntry } from './timeline-types.js';
 
 /** A delivery of which a trace is left. */
@@ -59,6 +59,6 @@ export function retryEntries(
 
 /** The state before a retry is not stored. After an error that left attempts, the job may have been cancelled in its backoff. */
 function isDeath({ maxAttempts }: JobRecord, error: RecordedError, run: Claim | undefined): boolean {
-  if (isRequeue(error) || isExpiredMessage(error.message)) return false;
+  if (isRequeue(error) || isExpiredMessage(error.message) || mentionsCancellation(error.message)) return false;
   return error.code === 'discarded' || maxAttempts === 1 || run?.attempt === maxAttempts;
 }
