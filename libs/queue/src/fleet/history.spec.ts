@@ -273,6 +273,20 @@ describe('incomplete periods', () => {
     }
   });
 
+  it('marks no period for a clean restart across its start', async () => {
+    const stopped = start();
+    await idle(stopped, 59);
+    stopped.figures.markPresent();
+    await pass(0.9);
+    await stopped.stop();
+    await pass(0.2);
+    const restarted = start();
+    for (const minutes of [1, 1, 3, 120]) {
+      await idle(restarted, minutes);
+      expect(await incomplete()).toEqual([[], []]);
+    }
+  });
+
   it('marks no period for a first start, idle workers or a clean restart', async () => {
     await pass(7);
     for (const minutes of [2, 50, 70, 5]) {
