@@ -20,6 +20,12 @@ it.each([
   expect(String(await failureOf(status, body))).toMatch(new RegExp(`${reason}. .* add that path to --url`));
 });
 
+it('suggests another process if orchd lacks the route, but not if it lacks a job', async () => {
+  const missing = (message: string) => failureOf(404, JSON.stringify({ code: 'not_found', message }));
+  expect(String(await missing('there is nothing at this address'))).toMatch(/takesJobs: false.* --url/);
+  expect(await missing('there is no job a')).toMatchObject({ message: 'there is no job a' });
+});
+
 it.each(['<h1>Too large</h1>', '{"error":"too large"}', ''])('treats a 413 with the body "%s" as a rejected request', async (body) => {
   expect(await failureOf(413, body)).toMatchObject({ status: 413, code: 'payload_too_large' });
 });
