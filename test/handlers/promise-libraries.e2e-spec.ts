@@ -37,6 +37,14 @@ describe.each([
     expect(output).toBe('[1,2]');
   });
 
+  it('calls a listener, which can close the queue', async () => {
+    const output = await outputOf(`
+      const queue = await createQueue({ storage: 'memory', handlers: { order: () => 1 } });
+      queue.on('done', () => queue.close().then(() => console.log('closed')));
+      await queue.enqueue({ type: 'order' });`);
+    expect(output).toBe('closed');
+  });
+
   it('applies the rules of a bulk action that have to read a parent', async () => {
     const output = await outputOf(`
       const queue = await createQueue({ storage: 'memory' });
