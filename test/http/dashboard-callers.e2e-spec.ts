@@ -91,6 +91,20 @@ describeWith([CHROMIUM], 'a dashboard whose caller changes', () => {
     expect(await showsCard(page)).toBe(false);
   });
 
+  it('keeps working behind a host that adds a trailing slash to each address, as Next.js can', async () => {
+    const { service, page } = await openAsOperator('jobs');
+    await page.locator('table.jobs', { hasText: CARD }).waitFor();
+    const lacksSlash = ({ pathname }: URL) => !/^\/dashboard|\/$/.test(pathname);
+    await page.route(lacksSlash, (route) => {
+      const { pathname, search } = new URL(route.request().url());
+      return route.fulfill({ status: 308, headers: { location: `${pathname}/${search}` } });
+    });
+    await service.post('/jobs', { type: 'refund' }, headers);
+    await page.reload();
+    await page.locator('table.jobs', { hasText: 'refund' }).waitFor();
+    expect(await showsCard(page)).toBe(true);
+  });
+
   it('closes the form of an operator who has become a reader', async () => {
     const { page } = await openAsOperator('schedules');
     await page.click('text=Edit…');
