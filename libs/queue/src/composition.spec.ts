@@ -1,7 +1,9 @@
+import { once } from 'node:events';
+import { jest } from '@jest/globals';
 import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf } from './job/job-types.js';
 import { QueueService } from './queue.service.js';
-import { PoolFixture } from './worker-pool/pool.fixture.js';
+import { PoolFixture, turns, until } from './worker-pool/pool.fixture.js';
 
 declare module './job/job-types.js' {
   interface JobTypes {
@@ -142,6 +144,27 @@ describe('enqueueing composed jobs', () => {
     expect(await f.queue.cancel('root', { children: true })).toMatchObject({ state: 'cancelled', childCounts: { open: 0, cancelled: 2 } });
     expect(await f.storage.counts()).toMatchObject({ ready: 0, delayed: 0, done: 1, cancelled: 254 });
     await expect(f.queue.cancel('missing', { children: true })).rejects.toMatchObject({ code: 'not_found' });
+  });
+});
+
+describe('cancelling a tree', () => {
+  it('starts no waiting child on the worker of a running one', async () => {
+    const f = await PoolFixture.create({ workers: 2 });
+    const started: string[] = [];
+    f.registry.register('job', async ({ id }, { signal }) => {
+      started.push(id);
+      await once(signal, 'abort');
+      signal.throwIfAborted();
+    });
+    const { id } = await f.queue.enqueue({ type: 'job', children: many(250) });
+    f.pool.start();
+    await until(() => started.length === 2, 'two children to run');
+    // A server needs time for each page, in which the workers continue.
+    const saved = f.storage.saved.bind(f.storage);
+    jest.spyOn(f.storage, 'saved').mockImplementation((...args) => turns(10).then(() => saved(...args)));
+    await f.queue.cancel(id, { children: true });
+    expect([started.length, (await f.storage.counts()).cancelled]).toEqual([2, 251]);
+    await f.close();
   });
 });
 

@@ -43,7 +43,7 @@ export async function* childrenOf(
 
 /**
  * Cancels the open descendants of these jobs. A parent goes before its children, because the loss of its last child would start it. The
- * holder of a slot goes as late as possible, because the next job of its group would start.
+ * holder of a slot or a worker goes as late as possible, because the next job would start in its place.
  *
  * It does not wait for a running job, which can add children until it has stopped.
  */
@@ -54,7 +54,7 @@ export async function cancelDescendants(how: DescendantCancellation, roots: read
 
   async function cancelChildren(parent: JobRecord): Promise<void> {
     for await (const children of childrenOf(how, parent, ['open'])) {
-      for (const child of children) if (holdsSlot(child)) holders.set(child.id, child.children !== undefined);
+      for (const child of children) if (child.state === 'active' || holdsSlot(child)) holders.set(child.id, child.children !== undefined);
       await Promise.all(children.filter(({ id }) => !holders.has(id)).map(({ id }) => cancel(id)));
     }
     for await (const children of childrenOf(how, parent)) await descend(children.filter(({ id }) => !holders.has(id)));
