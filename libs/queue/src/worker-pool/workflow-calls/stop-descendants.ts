@@ -12,7 +12,7 @@ export async function stopDescendants(
   storage: StorageAdapter,
   events: JobEvents,
   parent: JobRecord,
-  onPage: () => void,
+  onPage?: () => void,
 ): Promise<'children' | 'deeper' | null> {
   let open: 'children' | 'deeper' | null = null;
   const onOpen = (job: JobRecord): void => {

@@ -12,7 +12,7 @@ export interface DescendantSearch {
   /** Includes the children that serve a clean-up. */
   readonly force?: boolean | undefined;
   /** Is called before each page of jobs, and can throw to stop the search. */
-  readonly onPage?: () => void;
+  readonly onPage?: (() => void) | undefined;
 }
 
 export interface DescendantCancellation extends DescendantSearch {

@@ -19,7 +19,7 @@ const MISSED = 'orchd rolls back a write that missed its deadline';
 
 /**
  * A pooler forwards a queued request even after its client has given up. A deadline on the server's clock makes such a write roll itself back,
- * so that it can be sent together with  its `COMMIT`. Otherwise, every job would cost a second round trip (ADR 0067).
+ * so that it can be sent together with its `COMMIT`. Otherwise, every job would cost a second round trip (ADR 0067).
  */
 export class WriteDeadline {
   readonly #limitMs: number;
