@@ -268,7 +268,7 @@ export class Steps {
 
   /** A wait that is satisfied by now goes before the outcome of the step. */
   #letWaitsOvertake({ depth, turn }: StepCall): Promise<unknown> | undefined {
-    return depth === 0 && !turn ? this.waits.overtaking.overtake() : undefined;
+    return depth === 0 && !turn ? this.waits.overtaking.overtakeIfPossible() : undefined;
   }
 
   #reserveTurn(call: StepCall): void {

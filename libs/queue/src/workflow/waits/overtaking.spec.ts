@@ -1,4 +1,5 @@
 import { jest } from '@jest/globals';
+import { defineSignal } from '../../handler/define-signal.js';
 import { JobSuspended, type CancelContext, type WorkflowContext } from '../../handler/durable-context.js';
 import { ChildStore } from '../../worker-pool/workflow-calls/child-store.js';
 import { HOUR, latch, Workflow } from '../workflow.fixture.js';
@@ -287,6 +288,31 @@ describe('next to a step in its backoff', () => {
   it('a signal wakes the job', async () => {
     await w.start((ctx) => Promise.race([backingOff(ctx), signal(ctx, 'stop')]));
     expect([(await w.play(['stop'])).result, w.ran]).toEqual(['stop', ['call']]);
+  });
+
+  const leavesItsSignal: Program = (ctx) =>
+    Promise.race([
+      ctx.waitForSignal('cancel-1', { signal: 'cancel', timeoutMs: HOUR / 2 }),
+      quick(ctx, 'reserve').then(() => backingOff(ctx)),
+    ]);
+
+  it('a wait that would leave its signal still times out', async () => {
+    await w.start(leavesItsSignal);
+    expect([await w.skipWait(), (await w.settled()).result]).toEqual([HOUR / 2, { timedOut: true }]);
+  });
+
+  it('a signal that its wait leaves does not keep waking the job', async () => {
+    await (await w.start(leavesItsSignal)).play(['cancel']);
+    expect([await w.skipWait(), await w.settled()]).toMatchObject([HOUR, { result: 'call', starts: 3 }]);
+  });
+
+  it("an error of a signal's schema fails the attempt, instead of waking the job again and again", async () => {
+    const validate = (): never => {
+      throw new Error('the schema is broken');
+    };
+    const stop = defineSignal('stop', { '~standard': { version: 1, vendor: 'test', validate } });
+    await w.start((ctx) => Promise.race([backingOff(ctx), ctx.waitForSignal(stop)]));
+    expect(await w.play(['stop'])).toMatchObject({ attempts: 1, starts: 2, error: { message: expect.stringContaining('is broken') } });
   });
 
   it.each([

@@ -45,7 +45,7 @@ export class Overtaking {
     if (waits.length === 0) return;
     const look = (): void => {
       this.#cancelTimers?.();
-      void this.overtake()?.then(() => this.watch());
+      void this.overtakeIfPossible()?.then(() => this.watch());
     };
     const unseen = waits.filter((wait) => !this.#watched.has(wait));
     for (const wait of unseen) this.#watched.add(wait);
@@ -60,24 +60,29 @@ export class Overtaking {
     };
   }
 
-  /** Lets the waits that are satisfied by now go before the unfinished steps. Resolves with whether there was one, and never rejects. */
+  /** Lets the waits that are satisfied by now go before the unfinished steps. Resolves with whether there was one. */
   overtake(): Promise<boolean> | undefined {
     if (this.#pending().length === 0) return undefined;
-    this.#lastLook = this.#nextLook ??= this.#lastLook.then(async () => {
+    const look = (this.#nextLook ??= this.#lastLook.then(async () => {
       this.#nextLook = undefined;
       let hasOvertaken = false;
-      // The next round meets an error again, and reports it.
-      while (await this.#overtakeOnce().catch(() => false)) {
+      while (await this.#overtakeOnce()) {
         hasOvertaken = true;
         // A round blocks the winner's next calls, such as reading its children, and the next wait must not get ahead of them.
         if (this.scheduler.isInRound) break;
       }
       return hasOvertaken;
-    });
-    return this.scheduler.postponeRounds(this.#nextLook);
+    }));
+    this.#lastLook = look.catch(() => undefined);
+    return this.scheduler.postponeRounds(look);
   }
 
-  /** The waits that wake a job from the backoff of a step. Call `overtake` first. */
+  /** An error must not affect a running step. The next round meets it again, and reports it. */
+  overtakeIfPossible(): Promise<unknown> | undefined {
+    return this.overtake() && this.#lastLook;
+  }
+
+  /** The waits that wake a job from the backoff of a step. Call `overtake` first, or one that is satisfied would wake it at once. */
   nextToBackoff(): WaitsRequest {
     return this.looks.release(this.#pending().filter((wait) => wait.state.isOpen && wait.status && !this.#leavesSignal(wait)));
   }
@@ -88,11 +93,12 @@ export class Overtaking {
   }
 
   /**
-   * A wait with a name of its own is one of several for its signal. If it has lost a `Promise.race`, the signal belongs to a later one. A
-   * `ctx.race` closes its losers, except while the failure that wins it still waits for the running steps.
+   * Whether the last look has found a signal that the wait must not take. A wait with a name of its own is one of several for its signal. If
+   * it has lost a `Promise.race`, the signal belongs to a later one. A `ctx.race` closes its losers, except while the failure that wins it
+   * still waits for the running steps.
    */
-  #leavesSignal({ call, state: { signal } }: Wait): boolean {
-    if (signal === undefined) return false;
+  #leavesSignal({ call, state: { signal }, status }: Wait): boolean {
+    if (!status?.signal) return false;
     return call.races ? this.history.orderAt(0).isStalled : signal !== call.name && this.scheduler.calls.hasMissed(call, 'outcomes');
   }
 
@@ -105,11 +111,11 @@ export class Overtaking {
     const waits = this.#pending();
     if (waits.length === 0 || waits.some((wait) => hasOutcome(wait) || wait.state.turn !== undefined)) return false;
     // A signal that is left must not keep the later waits from being looked at.
-    for (const wait of waits) if (wait.status?.signal && this.#leavesSignal(wait)) wait.status = undefined;
+    for (const wait of waits) if (this.#leavesSignal(wait)) wait.status = undefined;
     const { outcomes } = scheduler.calls.received;
     const due = await this.looks.due(waits);
     if (!order.isQuiet || scheduler.calls.received.outcomes > outcomes || this.#pending().length < waits.length) return true;
-    const winner = due.find((wait) => !(wait.status!.signal && this.#leavesSignal(wait)));
+    const winner = due.find((wait) => !this.#leavesSignal(wait));
     if (!winner) {
       if (due[0] && !due[0].call.races) warnOnce(this.port, 'signal left', signalLeftWarning(due[0]));
       await winners.saveAmong(waits, undefined);
