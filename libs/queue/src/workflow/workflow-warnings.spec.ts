@@ -27,3 +27,14 @@ it('warns once about requests that join a clean-up, and does not read the holder
   now.mockRestore();
   expect(get).toHaveBeenCalledTimes(9);
 });
+
+it('replays a version although the loser of a race is pending this time', async () => {
+  await w.start(async (ctx) => {
+    const branches = ['a', 'b'].map((name) => ctx.step(name, w.work(name)));
+    await (w.ran.length === 0 ? Promise.all(branches) : Promise.race(branches));
+    const version = await ctx.version(2);
+    await ctx.sleep('nap', 1);
+    return version;
+  });
+  expect(await w.finish()).toMatchObject({ result: 2, attempts: 0 });
+});

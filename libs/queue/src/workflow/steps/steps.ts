@@ -56,6 +56,8 @@ export class Steps {
   readonly #throwers = new Map<unknown, string>();
   readonly #running: RunningSteps;
   #hasRunStep = false;
+  /** Whether the last step has saved its value without a look at the waits. The next step then starts with one. */
+  #hasSkippedLook = false;
   /** Set once the handler has thrown. */
   #refusal: Error | undefined;
 
@@ -242,6 +244,7 @@ export class Steps {
       // An open transaction may hold the connection or the lock that a look would need.
       const look = transaction === undefined ? this.#letWaitsOvertake(call) : undefined;
       if (look) await look;
+      if (call.depth === 0) this.#hasSkippedLook = transaction !== undefined;
       this.#reserveTurn(call);
       const json = await log.save('step', name, value, transaction);
       if (interruption) warnOfLateValue(port, `step '${name}' returned`, interruption);
@@ -249,6 +252,7 @@ export class Steps {
     };
     if (call.depth === 0) this.waits.overtaking.watch(1);
     try {
+      if (this.#hasSkippedLook) await this.#letWaitsOvertake(call);
       do await port.call('startStep', { name, timeoutMs, isNested: call.depth > 0 });
       while (port.isStartOverdue);
       port.signals.throwIfStopped(call.depth > 0);

@@ -242,6 +242,26 @@ describe('next to a running step', () => {
     await expectWinner(winners, 'deadline');
   });
 
+  it('a signal stops a series of short steps that complete in transactions', async () => {
+    const save = w.f.storage.save.bind(w.f.storage);
+    jest
+      .spyOn(w.f.storage, 'save')
+      .mockImplementation((lease, name, text, options) => save(lease, name, text, { ...options, transaction: undefined }));
+    const winners = await race(async (ctx) => {
+      const stop = signal(ctx, 'stop');
+      for (let batch = 0; batch < 9; batch++) {
+        const step = ctx.step(`batch-${batch}`, async ({ complete }) => {
+          await turns(10);
+          if (batch === 1) await w.make('stop');
+          await complete({ transaction: {} as never });
+        });
+        if ((await Promise.race([stop, step])) === 'stop') return batch;
+      }
+      return 'all batches';
+    });
+    await expectWinner(winners, 2);
+  });
+
   it('the polls do not hide that the step hangs', async () => {
     await w.start((ctx) => Promise.race([slow(ctx, 'quote'), signal(ctx, 'stop')]), { heartbeatTimeoutMs: 3 * SECOND });
     for (let i = 0; i < 8; i++) await during('quote', 0);
