@@ -330,7 +330,7 @@ describe('next to a step in its backoff', () => {
     const validate = (): never => {
       throw new Error('the schema is broken');
     };
-    const stop = defineSignal('stop', { '~standard': { version: 1, vendor: 'test', validate } });
+    const stop = defineSignal('stop', { '~standard': { validate } });
     await w.start((ctx) => Promise.race([backingOff(ctx), ctx.waitForSignal(stop)]));
     expect(await w.play(['stop'])).toMatchObject({ attempts: 1, starts: 2, error: { message: expect.stringContaining('is broken') } });
   });
