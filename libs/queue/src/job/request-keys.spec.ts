@@ -57,14 +57,15 @@ describe.each<[RequestKey, string]>([
   it('reaches middleware as a string, and works in ctx.children', async () => {
     const seen: unknown[] = [];
     const parent = defineJob('parent').handler(async (_, ctx) => {
-      await ctx.children('bills', [bill.request(acme, { group: key })]);
+      await ctx.children('bills', [bill.request(acme, { group: key, children: [bill.request(acme, { group: key })] })]);
     });
     await open({
       handlers: [parent, bill.handler(() => undefined)],
       enqueueMiddleware: [(requests, _, next) => next(requests.filter(({ group }) => seen.push(group)))],
     });
     await queue.enqueueAndWait({ type: 'parent', group: { key, limit: 5 } });
-    expect(seen).toEqual([{ key: digits, limit: 5 }, digits]);
+    expect(seen).toEqual([{ key: digits, limit: 5 }, digits, digits]);
+    expect(await groupKeys()).toEqual([digits, digits]);
   });
 
   it('is a string in a stored or a declared schedule, which a process of 2.1.0 may read', async () => {

@@ -26,7 +26,7 @@ export async function* batchesOf(requests: ChildRequests, skip: number, omit?: O
   let index = -1;
   for await (const given of requests) {
     if (++index < skip) continue;
-    const request = given && withStringKeys(given);
+    const request = withStringKeysInTree(given);
     const path = `children[${index}]`;
     let json = requestJson(request ?? null, path, omit);
     const jobs = countJobs(request);
@@ -41,6 +41,14 @@ export async function* batchesOf(requests: ChildRequests, skip: number, omit?: O
     batch.characters += json.length;
   }
   if (batch.jobs > 0) yield batch.requests;
+}
+
+/** JSON has no BigInt. A request that is invalid or contains itself is left for the serialization to reject. */
+function withStringKeysInTree(request: JobRequest, above: readonly JobRequest[] = []): JobRequest {
+  if (!request || above.includes(request)) return request;
+  const own = withStringKeys(request);
+  if (!Array.isArray(own.children)) return own;
+  return { ...own, children: (own.children as JobRequest[]).map((child) => withStringKeysInTree(child, [...above, request])) };
 }
 
 /** Returns undefined unless the requests can be counted synchronously. */
