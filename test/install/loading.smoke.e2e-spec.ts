@@ -26,3 +26,16 @@ it('all entry points export the same class under one name, and keep that name', 
     console.log(JSON.stringify({ has: first.has('OrchdError'), others: classes.filter(([name, value]) => value !== first.get(name) || value.name !== name).map(([name]) => name) }));`);
   expect(problems).toEqual({ has: true, others: [] });
 });
+
+it('imports the module by which it leaves a context on Bun, because a required one keeps that context', async () => {
+  const areImported = await resultOf(`
+    process.versions.bun = '1.5.0';
+    const areImported = [];
+    const resolve = (specifier, context, next) => {
+      if (specifier.startsWith('data:')) areImported.push(context.conditions.includes('import'));
+      return next(specifier, context);
+    };
+    require('node:module').registerHooks({ resolve });
+    require('orchd').createQueue({ storage: 'memory' }).then((queue) => queue.close()).then(() => console.log(JSON.stringify(areImported)));`);
+  expect(areImported).toEqual([true]);
+});
