@@ -108,24 +108,6 @@ describe('next to a running step', () => {
     expect(w.ran).toEqual(['quote']);
   });
 
-  it('a deadline stays the winner if children lose while they are being enqueued, and are awaited afterwards', async () => {
-    w.f.registry.register('child', () => 'child');
-    async function* requests() {
-      await latchOf('requests').promise;
-      yield { type: 'child' };
-    }
-    const winners = await race(async (ctx) => {
-      const entrants = [slow(ctx, 'quote'), ctx.sleep('deadline', 5 * SECOND), ctx.children('c', requests())];
-      const { name } = await ctx.race(entrants);
-      latchOf('requests').open();
-      for (const entrant of entrants) await entrant;
-      return name;
-    });
-    await during('quote', 5 * SECOND);
-    await finish('quote');
-    await expectWinner(winners, 'deadline');
-  });
-
   it('a signal that arrives between two polls still beats the step', async () => {
     const winners = await race((ctx) => Promise.race([ctx.step('send', () => w.make('stop')), signal(ctx, 'stop')]));
     await expectWinner(winners, 'stop');

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { defineSignal } from '../../handler/define-signal.js';
 import type { WorkflowContext } from '../../handler/durable-context.js';
-import { HOUR, Workflow } from '../workflow.fixture.js';
+import { HOUR, latch, Workflow } from '../workflow.fixture.js';
 import { turns } from '../../worker-pool/pool.fixture.js';
 
 const approve = defineSignal('approve', z.object({ by: z.string() }));
@@ -39,6 +39,23 @@ describe('ctx.race', () => {
         .sort(),
     ).toEqual(['approve cancelled', 'deadline cancelled', 'reject done', 'rest waiting']);
     expect((await w.play([HOUR])).result).toEqual({ by: 'ada' });
+  });
+
+  it('keeps its winner if children lose while they are being enqueued, and are awaited afterwards', async () => {
+    const decided = latch();
+    const winners = new Set<string>();
+    async function* requests() {
+      await decided.promise;
+      yield { type: 'child' };
+    }
+    await w.start(async (ctx) => {
+      const entrants = [ctx.step('send', () => w.make('stop')), ctx.waitForSignal('stop'), ctx.children('late', requests())];
+      winners.add((await ctx.race(entrants)).name);
+      decided.open();
+      for (const entrant of entrants) await entrant;
+      await ctx.sleep('replay', HOUR);
+    });
+    expect([(await w.finish()).state, ...winners]).toEqual(['done', 'stop']);
   });
 
   it('runs the code that follows it once', async () => {
