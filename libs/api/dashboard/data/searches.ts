@@ -1,5 +1,5 @@
-// A search can be a secret, such as a card number that is redacted for readers. The browser's history outlives a caller, so addresses contain
-// only a reference to the typed text, which this tab resolves until its caller changes.
+// A search can be a secret, such as a card number that is redacted for readers. The browser's history outlives a caller, so addresses
+// contain only a reference to the typed text, which this tab resolves until its caller changes.
 
 const KEY = 'orchd.searches';
 const REFERENCE = /^search-[0-9a-f]{16}$/;

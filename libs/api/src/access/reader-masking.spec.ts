@@ -33,7 +33,10 @@ const FINISHED = ['dead', 'flow', 'parent', 'undone', 'echo'];
 const WAITING = ['retrying', 'backoff'];
 const ofJobs = (ids: readonly string[], suffix = ''): string[] => ids.map((id) => `/jobs/${id}${suffix}`);
 
-/** For each route, the requests whose responses show an operator a planted credential. A new `read` route must be added to one of the tables. */
+/**
+ * For each route, the requests whose responses show an operator a planted credential. A new `read` route must be added to one of the
+ * tables.
+ */
 const QUOTING: Record<string, string[]> = {
   '/audit': ['/audit'],
   '/errors': ['/errors'],

@@ -5,7 +5,10 @@ import { maskMessage, maskMessages } from '../display/message-masking.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { isExempt } from './redaction.js';
 
-/** Hides the credentials in messages and `meta` from a caller without `operate`. `mountController` adds it to every route that requires `read`. */
+/**
+ * Hides the credentials in messages and `meta` from a caller without `operate`. `mountController` adds it to every route that requires
+ * `read`.
+ */
 @Injectable()
 export class ReaderInterceptor implements NestInterceptor {
   intercept(context: ExecutionContext, next: CallHandler<unknown>): Observable<unknown> {

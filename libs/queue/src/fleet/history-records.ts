@@ -77,8 +77,8 @@ export function firstReportAt(parts: readonly FigurePart[]): number {
 }
 
 /**
- * Lists the minutes up to `last` that are newer than the sums, and on which no worker has reported. An idle minute is not added to a sum, so
- * this can only be decided while its figures have not expired.
+ * Lists the minutes up to `last` that are newer than the sums, and on which no worker has reported. An idle minute is not added to a sum,
+ * so this can only be decided while its figures have not expired.
  */
 export function missingMinutes(sums: readonly Period[], parts: readonly FigurePart[], after: number, last: number): number[] {
   const first = Math.max(after, ...sums.map(({ through }) => through).filter((through) => through <= last)) + 1;

@@ -7,8 +7,8 @@ import { invalidArgument } from '../mistakes/invalid-argument.js';
 export type Instant = number | Date | { readonly epochMilliseconds: number } | string;
 
 /**
- * How long a wait takes, in milliseconds or as a `Temporal.Duration`, or the time at which it ends. The days of a `Duration` have 24 hours, so
- * pass a `ZonedDateTime` for a local time.
+ * How long a wait takes, in milliseconds or as a `Temporal.Duration`, or the time at which it ends. The days of a `Duration` have 24 hours,
+ * so pass a `ZonedDateTime` for a local time.
  */
 export type WaitTime = number | { readonly [Symbol.toStringTag]: 'Temporal.Duration' } | Exclude<Instant, number>;
 

@@ -1,6 +1,8 @@
 // Threads and processes load this file, so it must not import the storage package.
 
-/** The key of a group, of `unique` or of `debounce`. It is a non-empty string, a safe integer or a BigInt, and 42 is the same key as '42'. */
+/**
+ * The key of a group, of `unique` or of `debounce`. It is a non-empty string, a safe integer or a BigInt, and 42 is the same key as '42'.
+ */
 export type RequestKey = string | number | bigint;
 
 const KEYED_OPTIONS = ['group', 'unique', 'debounce'] as const;

@@ -1,4 +1,6 @@
-/** Describes a value with its types and the order of its members. Jest's matchers ignore that order, and the content of Temporal's types. */
+/**
+ * Describes a value with its types and the order of its members. Jest's matchers ignore that order, and the content of Temporal's types.
+ */
 export function describeValue(value: unknown): string {
   if (typeof value !== 'object' || value === null)
     return typeof value === 'string' ? JSON.stringify(value) : `${typeof value} ${String(value)}`;

@@ -116,13 +116,18 @@ export interface DurableCalls {
   isLastAttempt: { argument: object; result: boolean };
   /** Finishes the delivery as if the handler had thrown. */
   stop: { argument: { message: string; outcome: HandlerOutcome | null }; result: void };
-  /** Releases the job until the next attempt of a step, or until one of the other waits may be satisfied. The result is false if that attempt is due. */
+  /**
+   * Releases the job until the next attempt of a step, or until one of the other waits may be satisfied. The result is false if that
+   * attempt is due.
+   */
   backOff: { argument: { name: string; state: SavedAttempts; others: WaitsRequest }; result: boolean };
   /** It is no heartbeat, because it is repeated next to a step that may hang. */
   look: { argument: WaitsRequest; result: WaitStatus[] };
   /** Releases the job until one of the waits may be satisfied, and for at most `maxMs`. */
   suspend: { argument: WaitsRequest & { maxMs?: number }; result: void };
-  /** Delivers a job again that was released while its handler was busy. It specifies the job, because a sandbox may have another one by now. */
+  /**
+   * Delivers a job again that was released while its handler was busy. It specifies the job, because a sandbox may have another one by now.
+   */
   wake: { argument: { id: string; epoch: number; ms: number }; result: void };
   /** The time that `wake` has asked for, or 0. */
   readWake: { argument: object; result: number };

@@ -138,8 +138,8 @@ export class PendingCalls {
   }
 
   /**
-   * A step that was called after a newer setback may be undoing the work of this step's branch. While such a step is pending, the next calls
-   * of the branch therefore count as made before that setback.
+   * A step that was called after a newer setback may be undoing the work of this step's branch. While such a step is pending, the next
+   * calls of the branch therefore count as made before that setback.
    */
   #continueBranch({ after: { setbacks } }: Call): void {
     if (setbacks === this.received.setbacks) return;

@@ -55,7 +55,8 @@ function fileOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
 }
 
 /**
- * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, `export`, `set` or `$env:` in front of a name. A variable with the exact name takes precedence.
+ * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, `export`, `set` or
+ * `$env:` in front of a name. A variable with the exact name takes precedence.
  */
 export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const bare: NodeJS.ProcessEnv = {};

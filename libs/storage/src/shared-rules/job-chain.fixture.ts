@@ -3,7 +3,9 @@ import type { JobRecord, NewJob, StorageAdapter, Transaction } from '../contract
 const HOUR_MS = 3_600_000;
 const kept = (key: string): NewJob['group'] => ({ key, limit: 2, keepSlot: true });
 
-/** A chain starts with a job that keeps a slot in the group `root`. Each running link adds the next link and a part, which is in a group. */
+/**
+ * A chain starts with a job that keeps a slot in the group `root`. Each running link adds the next link and a part, which is in a group.
+ */
 export interface ChainShape {
   readonly part: (depth: number) => NewJob['group'];
   readonly link?: (depth: number) => NewJob['group'];

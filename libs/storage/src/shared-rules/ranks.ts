@@ -6,7 +6,9 @@ export const RANK = {
   ordinary: 0,
   /** A new child of a running parent. */
   child: 1,
-  /** A new grandchild of a job without a parent. A deeper descendant has this rank only with `keepSlot`, so a chain cannot starve its line. */
+  /**
+   * A new grandchild of a job without a parent. A deeper descendant has this rank only with `keepSlot`, so a chain cannot starve its line.
+   */
   grandchild: 2,
   /** A job whose wait for a signal or for its children has been satisfied or has timed out. */
   continued: 3,

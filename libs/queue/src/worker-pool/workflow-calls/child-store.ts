@@ -48,8 +48,8 @@ export class ChildStore {
   }
 
   /**
-   * Decides how a parent waits for room in the storage. The jobs that can make room may need its slot (R19), so it keeps the slot only if the
-   * limit or the order of its group depends on that.
+   * Decides how a parent waits for room in the storage. The jobs that can make room may need its slot (R19), so it keeps the slot only if
+   * the limit or the order of its group depends on that.
    */
   async waitForRoom({ id, queue, group }: JobRecord): Promise<WaitForJobs> {
     if (!group?.keepSlot && group?.limit !== 1) return {};

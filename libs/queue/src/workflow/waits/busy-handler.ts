@@ -19,11 +19,11 @@ const BUSY_FACTOR = 4;
 type Suspend = (maxMs?: number) => Promise<Answer>;
 
 /**
- * Keeps a job from waiting while its handler is busy outside of steps. That shows only when the handler moves on although its waits have been
- * rejected. It then has to run again, and gets four times as long for that code before the job waits.
+ * Keeps a job from waiting while its handler is busy outside of steps. That shows only when the handler moves on although its waits have
+ * been rejected. It then has to run again, and gets four times as long for that code before the job waits.
  *
- * If all pending waits may have lost a race, they are rejected before the release, so the worker can save that time itself. Otherwise the job
- * is released at once, and has to be woken.
+ * If all pending waits may have lost a race, they are rejected before the release, so the worker can save that time itself. Otherwise the
+ * job is released at once, and has to be woken.
  */
 export class BusyHandler {
   /** Set once the waits have been rejected ahead of the release. The job must not be settled in any other way. */

@@ -11,9 +11,9 @@ interface Doubt {
 }
 
 /**
- * After a failure or a timeout, the handler may have given up a pending wait, and may be undoing the work of its branch. If that wait resolves
- * next to a step, its branch is held until no step runs. orchd cannot tell which branch makes a call, so it holds every call that is no direct
- * reaction to another outcome. Each round lets one branch continue, because that one may undo the work of the next.
+ * After a failure or a timeout, the handler may have given up a pending wait, and may be undoing the work of its branch. If that wait
+ * resolves next to a step, its branch is held until no step runs. orchd cannot tell which branch makes a call, so it holds every call that
+ * is no direct reaction to another outcome. Each round lets one branch continue, because that one may undo the work of the next.
  */
 export class HeldBranches {
   /** Oldest first. A call belongs to the newest one. */

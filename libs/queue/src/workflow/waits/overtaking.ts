@@ -13,8 +13,8 @@ import { hasOutcome, type WaitWinners } from './wait-winners.js';
 const POLL_MS = 1000;
 
 /**
- * Looks at the pending waits when they are called, at their deadlines, every second, and before the outcome of a step takes its turn. Because
- * of that last look, the winner does not depend on the interval. Without a wait next to a step, it reads and saves nothing.
+ * Looks at the pending waits when they are called, at their deadlines, every second, and before the outcome of a step takes its turn.
+ * Because of that last look, the winner does not depend on the interval. Without a wait next to a step, it reads and saves nothing.
  */
 export class Overtaking {
   /** Whether a step's function has run in this delivery. */
@@ -93,9 +93,9 @@ export class Overtaking {
   }
 
   /**
-   * Whether the last look has found a signal that the wait must not take. A wait with a name of its own is one of several for its signal. If
-   * it has lost a `Promise.race`, the signal belongs to a later one. A `ctx.race` closes its losers, except while the failure that wins it
-   * still waits for the running steps.
+   * Whether the last look has found a signal that the wait must not take. A wait with a name of its own is one of several for its signal.
+   * If it has lost a `Promise.race`, the signal belongs to a later one. A `ctx.race` closes its losers, except while the failure that wins
+   * it still waits for the running steps.
    */
   #leavesSignal({ call, state: { signal }, status }: Wait): boolean {
     if (!status?.signal) return false;

@@ -36,8 +36,8 @@ export class WaitLooks {
   }
 
   /**
-   * Resolves with the waits that are satisfied or have expired, earliest first. It looks only at those that can still come first, or a join of
-   * many calls would read them all in each round.
+   * Resolves with the waits that are satisfied or have expired, earliest first. It looks only at those that can still come first, or a join
+   * of many calls would read them all in each round.
    */
   async due(waits: readonly Wait[]): Promise<Wait[]> {
     // Once a signal of some name has been taken, the other waits for that name may get a different one.

@@ -19,7 +19,10 @@ export class WaitWinners {
     private readonly signals: SignalWaits,
   ) {}
 
-  /** Saves the winner among concurrent waits with its turn, and the others as open. The winner has no outcome if its schema rejects the signal. */
+  /**
+   * Saves the winner among concurrent waits with its turn, and the others as open. The winner has no outcome if its schema rejects the
+   * signal.
+   */
   async saveAmong(waits: readonly Wait[], winner: Wait | undefined): Promise<void> {
     // The others are saved first, so that a replay cannot take one of them for a wait that has finished alone.
     for (const wait of waits) {

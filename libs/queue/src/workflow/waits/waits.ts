@@ -18,8 +18,8 @@ import { firstSaved, hasOutcome, WaitWinners } from './wait-winners.js';
 const CATCH_UP_MS = 5000;
 
 /**
- * Serves the waits of a delivery (ADR 0080). While no step runs, each round lets the wait continue that was satisfied first, or releases the
- * job until one of them may be. Next to a step, `Overtaking` lets them continue.
+ * Serves the waits of a delivery (ADR 0080). While no step runs, each round lets the wait continue that was satisfied first, or releases
+ * the job until one of them may be. Next to a step, `Overtaking` lets them continue.
  */
 export class Waits {
   readonly busy: BusyHandler;
