@@ -12,7 +12,7 @@
 #        kubectl create secret generic orchd-redis --from-literal=url='redis://:password@redis:6379'
 #      To use PostgreSQL instead, set ORCHD_STORAGE to `postgres` below, and replace ORCHD_REDIS_URL_FILE with ORCHD_POSTGRES_URL_FILE.
 #   4. Add your handlers, if any (apps/orchd/README.md), and run `kubectl rollout restart` after each change. If they need other packages,
-#      build them into an image `FROM orchd:2.1.0` and point ORCHD_HANDLERS at their directory.
+#      build them into an image `FROM orchd:3.0.0` and point ORCHD_HANDLERS at their directory.
 #        kubectl create configmap orchd-handlers --from-file=handlers/
 #   5. To encrypt stored data, create a key, back it up, and uncomment ORCHD_ENCRYPTION_KEYS below. If pods are already running on Redis or
 #      PostgreSQL, this takes two deploys (docs/guides/encryption.md).
@@ -61,7 +61,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: orchd
-          image: orchd:2.1.0
+          image: orchd:3.0.0
           env:
             - name: ORCHD_STORAGE
               value: redis
@@ -220,7 +220,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: orchd
-          image: orchd:2.1.0
+          image: orchd:3.0.0
           env:
             - name: ORCHD_STORAGE
               value: wal

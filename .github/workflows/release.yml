@@ -1,4 +1,4 @@
-# Publishes the package when a tag such as v2.1.0 is pushed, as docs/internals/releasing.md describes. It also commits the built files to
+# Publishes the package when a tag such as v3.0.0 is pushed, as docs/internals/releasing.md describes. It also commits the built files to
 # the `release` branch, which npm can install without building. The jobs that may write run no code of orchd or its dependencies.
 name: release
 on:

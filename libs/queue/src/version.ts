@@ -1,2 +1,2 @@
 /** The version of orchd. It is a constant because an application's bundler may leave package.json behind, and a test compares the two. */
-export const VERSION = '2.1.0';
+export const VERSION = '3.0.0';
