@@ -10,9 +10,9 @@ process that blocks its event loop or is cut off for three seconds can then lose
 
 Other settings may improve the results of the other libraries, and were not measured. These defaults come from their source:
 
-- **BullMQ 6.7** locks a job for 30 s (\`lockDuration\`), and checks for stalled jobs every 30 s (\`stalledInterval\`). The locks expire during
+- **BullMQ 6** locks a job for 30 s (\`lockDuration\`), and checks for stalled jobs every 30 s (\`stalledInterval\`). The locks expire during
   a longer outage, so the jobs run again.
-- **pg-boss 12.40** lets a job stay active for 15 minutes (\`expireInSeconds\`), and uses no job heartbeats unless \`heartbeatSeconds\` is set.
+- **pg-boss 12** lets a job stay active for 15 minutes (\`expireInSeconds\`), and uses no job heartbeats unless \`heartbeatSeconds\` is set.
   A shorter outage does not affect a job that is still running afterwards. If a result cannot be stored after two quick retries, or the
   worker is killed, the job stays active until it expires. It is then retried, which is later than this benchmark waits.
 - **graphile-worker 0.18** releases a job's lock after 4 hours, so a shorter outage does not affect a job that outlasts it. If the
