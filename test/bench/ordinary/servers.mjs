@@ -39,7 +39,9 @@ export const SERVERS = {
         return { storage: 'postgres', postgresUrl: new URL(name, urlOf(port)).href };
       },
       async empty() {
-        for (const name of databases.splice(0)) await admin.query(`DROP DATABASE ${name} WITH (FORCE)`);
+        // A plain drop waits for the connections that are closing. graphile-worker crashes its process if one of them is terminated.
+        for (const name of databases.splice(0))
+          await admin.query(`DROP DATABASE ${name}`).catch(() => admin.query(`DROP DATABASE ${name} WITH (FORCE)`));
       },
       stop: () => admin.end().then(stop),
     };
