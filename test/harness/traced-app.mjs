@@ -1,18 +1,16 @@
 // Runs a job and its child in a thread or a process, and prints the spans of the main thread and the job's result.
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { createQueue } from 'orchd';
 import { traceEnqueue, traceJobs } from 'orchd/otel';
 
-const exporter = new InMemorySpanExporter();
-const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
-provider.register();
+// The middleware exists before the SDK starts, as it does in the decorator of a Nest module.
+const tracing = { middleware: [traceJobs()], enqueueMiddleware: [traceEnqueue()] };
+const { exporter, provider } = await import('./trace-sdk.mjs');
 
 const queue = await createQueue({
   storage: 'memory',
   workers: 1,
   handlers: { resize: { module: new URL('./traced-thread.mjs', import.meta.url), runIn: process.argv[2] } },
-  middleware: [traceJobs()],
-  enqueueMiddleware: [traceEnqueue()],
+  ...tracing,
 });
 const { id } = await queue.enqueue({ type: 'resize', payload: 'parent' });
 const { result } = await queue.waitFor(id, { timeoutMs: 120_000 });

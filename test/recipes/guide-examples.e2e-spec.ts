@@ -1,6 +1,9 @@
 // Runs the short examples of the guides, and checks what the text around each one promises.
 import { afterEach, expect, it, jest } from '@jest/globals';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { context, propagation, trace } from '@opentelemetry/api';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { W3CTraceContextPropagator } from '@opentelemetry/core';
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import assert from 'node:assert';
 import * as orchd from 'orchd';
 import * as otel from 'orchd/otel';
@@ -133,7 +136,9 @@ it('sends progress and a message to a watcher', async () => {
 
 it('continues the trace of the selected type only', async () => {
   const exporter = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
   const { middleware } = await run<{ middleware: [] }>('guides/tracing', 'One trace per attempt');
   const handlers = { 'mail.send': () => undefined, report: () => undefined };
   const queue = await open({ handlers, middleware, enqueueMiddleware: [otel.traceEnqueue()] });

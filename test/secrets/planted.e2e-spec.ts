@@ -1,6 +1,6 @@
 // Plants a secret in each kind of failure, at each place where an application's code can throw, and searches everything that orchd reports.
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { IsEmail, MinLength, validateOrReject } from 'class-validator';
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
@@ -30,7 +30,7 @@ describePostgres('a secret in a failure', () => {
   const orchd = new ServiceFixture('file');
   const logged: string[] = [];
   const exporter = new InMemorySpanExporter();
-  const tracerProvider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+  const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
   let server: PostgresServer;
   let queue: Queue;
   let api: ServiceProcess;

@@ -19,7 +19,7 @@ export function traceEnqueue(options: TracingOptions = {}): EnqueueMiddlewareFun
     const parent = parentContext(requests);
     const brought = requests.map(({ meta }) => (meta ? trace.getSpanContext(propagation.extract(ROOT_CONTEXT, meta)) : undefined));
     const links = linksTo(brought, trace.getSpanContext(parent));
-    const span = tracer.startSpan(queue === undefined ? 'send' : `send ${queue}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
+    const span = tracer().startSpan(queue === undefined ? 'send' : `send ${queue}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
     const active = trace.setSpan(parent, span);
     const carrier: Record<string, string> = {};
     if (capabilities.meta) propagation.inject(active, carrier);

@@ -29,7 +29,7 @@ export function traceJobs({ continueTrace = false, ...options }: TraceJobsOption
     attributes['messaging.message.id'] = job.id;
     attributes['orchd.job.attempt'] = ctx.attempt;
     const links = enqueuer ? [{ context: enqueuer }] : [];
-    const span = tracer.startSpan(`process ${job.queue}`, { kind: SpanKind.CONSUMER, attributes, links, root: !continues(job) }, carried);
+    const span = tracer().startSpan(`process ${job.queue}`, { kind: SpanKind.CONSUMER, attributes, links, root: !continues(job) }, carried);
     const active = trace.setSpan(carried, span);
     // A thread or process has no access to the active context, so the handler's copy of the job carries it.
     const meta = { ...job.meta };
