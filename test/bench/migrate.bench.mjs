@@ -1,5 +1,5 @@
 // npm run bench -- migrate [--quick] [--only 100000,1000000]: moves jobs through all storages, and prints the time and the peak memory of each
-// `orchd migrate`. docs/storages/moving.md has the figures.
+// `orchd migrate`. docs/bench/README.md has the figures.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createStorage } from 'orchd/storage';
