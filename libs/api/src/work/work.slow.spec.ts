@@ -94,6 +94,17 @@ it.each([
   expect((await api.call('GET', '/metrics', as('read'))).text).toMatch(/orchd_job_duration_seconds_count\{type="t",outcome="\w+"\} 1/);
 });
 
+it.each(['ack', 'nack'])('a repeated %s succeeds if the job is removed after it was read', async (verb) => {
+  await start();
+  const lease = await claimed({ maxAttempts: 1 });
+  await work(verb, lease);
+  const storage = api.app.get(StorageAdapter);
+  const get = storage.get.bind(storage);
+  jest.spyOn(storage, 'get').mockImplementationOnce((id) => get(id).finally(() => queue.delete(id)));
+  expect((await work(verb, lease)).body).toEqual({ status: 'ok' });
+  expect(await queue.get('a')).toBeNull();
+});
+
 it('a job whose lease has expired runs elsewhere, and its first worker is fenced', async () => {
   await start();
   await add('a');

@@ -80,21 +80,14 @@ export class RemoteDeliveries {
 
   /** Marks the job as done. It also succeeds if the job no longer exists, because the first ack may have removed it. */
   async ack(lease: Lease, result: unknown = null): Promise<void> {
-    const job = await getPaced(this.storage, lease.id);
-    if (job === null) return;
-    const { text, losses } = resultText(result ?? undefined, LIMITS.text);
-    await this.#fenced(isHeld(job, lease) ? this.outcomes.ack({ job }, text) : this.storage.ack(lease, text, { remove: job.removeOnDone }));
-    if (!isHeld(job, lease)) return;
-    this.#events.emitResultLosses(job, losses);
-    this.#events.emit({ kind: 'done', job, state: 'done' });
-    this.#delivered(job, 'done');
+    await this.#fenced(this.#unlessRemoved(lease, (job) => this.#succeed(job, lease, result)));
   }
 
   /** Records a failed attempt. Like `ack`, it also succeeds if the job no longer exists. */
   async nack(lease: Lease, failure: RemoteFailure): Promise<void> {
     rejectTimestamp('retryInMs', failure.retryInMs);
     const error: JobError = { code: failure.dead ? 'discarded' : 'failed', message: shorten(failure.message, LIMITS.errorMessage) };
-    await this.#fenced(this.#fail(await getPaced(this.storage, lease.id), lease, error, failure));
+    await this.#fenced(this.#unlessRemoved(lease, (job) => this.#fail(job, lease, error, failure)));
   }
 
   /** Returns the job to its queue after `inMs`, without using an attempt. */
@@ -111,8 +104,26 @@ export class RemoteDeliveries {
     return percentOf(reported, job?.progress?.percent ?? 0);
   }
 
-  async #fail(job: JobRecord | null, lease: Lease, error: JobError, { dead, retryInMs }: Partial<RemoteFailure>): Promise<void> {
-    if (job === null) return;
+  /** Retention, or a concurrent repeat of the call, can also remove the job between the read and the settle. */
+  async #unlessRemoved({ id }: Lease, settle: (job: JobRecord) => Promise<void>): Promise<void> {
+    const job = await getPaced(this.storage, id);
+    try {
+      if (job !== null) await settle(job);
+    } catch (error) {
+      if (!hasCode(error, 'lease_lost') || (await getPaced(this.storage, id)) !== null) throw error;
+    }
+  }
+
+  async #succeed(job: JobRecord, lease: Lease, result: unknown): Promise<void> {
+    const { text, losses } = resultText(result ?? undefined, LIMITS.text);
+    if (!isHeld(job, lease)) return this.storage.ack(lease, text, { remove: job.removeOnDone });
+    await this.outcomes.ack({ job }, text);
+    this.#events.emitResultLosses(job, losses);
+    this.#events.emit({ kind: 'done', job, state: 'done' });
+    this.#delivered(job, 'done');
+  }
+
+  async #fail(job: JobRecord, lease: Lease, error: JobError, { dead, retryInMs }: Partial<RemoteFailure>): Promise<void> {
     const disposition = dead ? { dead } : { retryInMs: retryInMs ?? repeatableBackoffMs(job, lease) };
     if (!isHeld(job, lease)) return this.storage.nack(lease, error, disposition, { remove: job.removeOnDead });
     await this.outcomes.nack({ job }, error, disposition);
