@@ -28,7 +28,9 @@ export class KeptSlots {
     this.#started.set(line, started);
     // Each of these jobs started before the first read, so those that are still unfinished were in progress together.
     const jobs = await Promise.all([...started].map(this.read));
-    const inProgress = jobs.filter((job) => job?.finishedAt === null && job.starts > 0).length;
+    const inProgress = jobs.filter(
+      (job) => job?.finishedAt === null && job.starts > 0 && !pollsForDescendants(job as Job<Workflow>),
+    ).length;
     const limit = this.#limits[group]!;
     if (inProgress > limit) this.violation ??= { check: 'exceeded', problem: `${inProgress} are in progress with a limit of ${limit}` };
   }
@@ -51,6 +53,12 @@ function followsGuide(workflow: Workflow): boolean {
   // The children that it was enqueued with have finished before it starts.
   const later = descendants({ steps: workflow.steps });
   return later.every((job) => isInGroup(job) && job.keepSlot && job.priority === workflow.priority && !job.children?.length);
+}
+
+/** Such a clean-up gets its slot back only at its next poll (R22), and a new job can take it meanwhile. */
+function pollsForDescendants({ cleanUp, childCounts, payload }: Job<Workflow>): boolean {
+  const hasGrandchildren = descendants(payload).some((child) => descendants(child).length > 0);
+  return cleanUp === 'started' && !childCounts?.open && hasGrandchildren;
 }
 
 function descendants({ children = [], steps = [] }: Workflow): Workflow[] {
