@@ -98,3 +98,32 @@ it('records in each segment that no queue is paused, in case the earlier segment
   for (const text of segments.slice(1)) expect(text).toContain('["q",[]]\n');
   await fixture.dispose();
 });
+
+// A replay counts the turns of new jobs, and each of these histories takes a turn that it does not count.
+it.each<[string, (adapter: WalFixture['adapter']) => Promise<unknown>]>([
+  [
+    'a retry that has to wait for its slot',
+    async (adapter) => {
+      const group = { key: 'g', limit: 1 };
+      await adapter.enqueue(['holder', 'parked'].map((id) => ({ id, queue: 'other', type: 't', payload: '1', group })));
+      await adapter.cancel('parked');
+      await adapter.redrive('parked');
+    },
+  ],
+  [
+    'a promotion during an enqueue',
+    async (adapter) => {
+      await adapter.enqueue([{ id: 'late', queue: 'other', type: 't', payload: '1', delayMs: 1000 }]);
+      await Promise.all([adapter.enqueue([{ queue: 'other', type: 't', payload: '1' }]), adapter.promote('late')]);
+    },
+  ],
+])('keeps the position of an updated job across a restart, after %s', async (_, history) => {
+  const fixture = new WalFixture();
+  await fixture.adapter.open();
+  await history(fixture.adapter);
+  await fixture.adapter.enqueue(['z', 'y', 'x'].map((id) => ({ id, queue: 'q', type: 't', payload: '1' })));
+  await fixture.adapter.updateJob('z', { payload: '2' });
+  const claimed = await (await fixture.reopen()).claim({ ...CLAIM, limit: 3 });
+  await fixture.dispose();
+  expect(claimed.map(({ id }) => id)).toEqual(['z', 'y', 'x']);
+});
