@@ -29,6 +29,11 @@ function hasRaces(body: Block): boolean {
   return has(body, ['race', 'any']) || (has(body, ['io', 'once']) && has(body, ['all']));
 }
 
+/** Whether a branch had to wait for the other steps, because the handler might have given it up after a failure. */
+function holdsBranch({ warnings }: Run): boolean {
+  return warnings.some((warning) => warning.includes('starts only when no step runs'));
+}
+
 const FOR_ALL: Record<string, Rule> = {
   *'W1: a job is done only if its handler has returned uninterrupted'(run) {
     if (run.job.finishedAt === null) yield `the job is still ${run.job.state}`;
@@ -76,6 +81,8 @@ const WITH_ATTEMPTS: Record<string, Rule> = {
     const { body } = run.program;
     const hasTimeouts = statementsOf(body).some((each) => each.kind === 'children' && each.mode === 'slow');
     if (hasTimeouts || hasRaces(body) || !run.plan.every(isInterruption)) return;
+    // An interruption takes time, so it can change whether a failure overtakes a deadline in another branch.
+    if (holdsBranch(run) !== holdsBranch(undisturbed)) return;
     if (summary(run) !== summary(undisturbed)) yield `it is ${summary(run)}, instead of ${summary(undisturbed)}`;
   },
 
