@@ -104,7 +104,7 @@ export class RemoteDeliveries {
     return percentOf(reported, job?.progress?.percent ?? 0);
   }
 
-  /** Retention, or a concurrent repeat of the call, can also remove the job between the read and the settle. */
+  /** The job can also be removed between the read and the settle. */
   async #unlessRemoved({ id }: Lease, settle: (job: JobRecord) => Promise<void>): Promise<void> {
     const job = await getPaced(this.storage, id);
     try {
