@@ -10,7 +10,7 @@ export function nameDistance(a: string, b: string): number {
     const row = [i + 1];
     for (let j = 0; j < b.length; j++) {
       const replaced = last[j]! + (a[i] === b[j] ? 0 : 1);
-      const swapped = i > 0 && j > 0 && a[i] === b[j - 1] && a[i - 1] === b[j] ? beforeLast[j - 1]! + 1 : Infinity;
+      const swapped = i > 0 && j > 0 && a[i] === b[j - 1] && a[i - 1] === b[j] ? beforeLast[j - 1]! + 1 : replaced;
       row.push(Math.min(replaced, swapped, last[j + 1]! + 1, row[j]! + 1));
     }
     [beforeLast, last] = [last, row];
