@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createStorage, type JobGroup, type StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, seeded, ServiceFixture } from '../harness/index.js';
+import { describeWith, eventually, repeatsOfTier, seeded, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 
 const KILLS = Number(process.env.ORCHD_KILL9_ROUNDS ?? 5);
@@ -162,20 +162,25 @@ function itSurvivesKills(settings: () => StorageSettings): void {
   );
 }
 
-describe('composed jobs on the write-ahead log', () => {
-  itSurvivesKills(() => ({ storage: 'wal', dataDir: folders.folder() }));
-});
+const storages = repeatsOfTier(['wal', 'redis', 'postgres']);
 
-describeWith([REDIS], 'composed jobs on Redis', () => {
-  const redis = new RedisFixture();
-  itSurvivesKills(() => ({ storage: 'redis', redisUrl: redis.server.url }));
-});
-
-describePostgres('composed jobs on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('wal'))
+  describe('composed jobs on the write-ahead log', () => {
+    itSurvivesKills(() => ({ storage: 'wal', dataDir: folders.folder() }));
   });
-  afterAll(() => server.stop());
-  itSurvivesKills(() => ({ storage: 'postgres', postgresUrl: server.url() }));
-});
+
+if (storages.includes('redis'))
+  describeWith([REDIS], 'composed jobs on Redis', () => {
+    const redis = new RedisFixture();
+    itSurvivesKills(() => ({ storage: 'redis', redisUrl: redis.server.url }));
+  });
+
+if (storages.includes('postgres'))
+  describePostgres('composed jobs on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itSurvivesKills(() => ({ storage: 'postgres', postgresUrl: server.url() }));
+  });

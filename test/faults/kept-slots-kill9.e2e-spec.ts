@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createQueue, type Queue } from 'orchd';
 import type { StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, seeded, ServiceFixture } from '../harness/index.js';
+import { describeWith, eventually, repeatsOfTier, seeded, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
 
@@ -129,20 +129,25 @@ function itKeepsLimits(place: () => StorageSettings): void {
   );
 }
 
-describe('workflows with keepSlot on a shared directory', () => {
-  itKeepsLimits(() => ({ storage: 'wal', dataDir: folders.folder(), shareDataDir: true }));
-});
+const storages = repeatsOfTier(['wal', 'redis', 'postgres']);
 
-describeWith([REDIS], 'workflows with keepSlot on Redis', () => {
-  const redis = new RedisFixture();
-  itKeepsLimits(() => ({ storage: 'redis', redisUrl: redis.server.url }));
-});
-
-describePostgres('workflows with keepSlot on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('wal'))
+  describe('workflows with keepSlot on a shared directory', () => {
+    itKeepsLimits(() => ({ storage: 'wal', dataDir: folders.folder(), shareDataDir: true }));
   });
-  afterAll(() => server.stop());
-  itKeepsLimits(() => ({ storage: 'postgres', postgresUrl: server.url() }));
-});
+
+if (storages.includes('redis'))
+  describeWith([REDIS], 'workflows with keepSlot on Redis', () => {
+    const redis = new RedisFixture();
+    itKeepsLimits(() => ({ storage: 'redis', redisUrl: redis.server.url }));
+  });
+
+if (storages.includes('postgres'))
+  describePostgres('workflows with keepSlot on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itKeepsLimits(() => ({ storage: 'postgres', postgresUrl: server.url() }));
+  });

@@ -1,8 +1,18 @@
 import { describe, it } from '@jest/globals';
-import { byTier, C_COMPILER, describeWith, DiskShim, KillRounds, seeded, ServiceFixture, SUITE_STORAGE } from '../harness/index.js';
+import {
+  byTier,
+  C_COMPILER,
+  describeWith,
+  DiskShim,
+  KillRounds,
+  repeatsOfTier,
+  seeded,
+  ServiceFixture,
+  SUITE_STORAGE,
+} from '../harness/index.js';
 
 const ON_LOG = SUITE_STORAGE === 'wal';
-const ROUNDS = Number(process.env.ORCHD_KILL9_ROUNDS ?? (ON_LOG ? byTier({ short: 5, full: 20 }) : 4));
+const ROUNDS = Number(process.env.ORCHD_KILL9_ROUNDS ?? (ON_LOG ? byTier({ short: 3, full: 20 }) : byTier({ short: 2, full: 4 })));
 const FEW_ROUNDS = byTier({ short: 1, full: 3 });
 const SLOW_ROUNDS = 2;
 const ROUND_LIMIT_MS = 300_000;
@@ -28,7 +38,7 @@ describe('kill -9 at a random moment, 64 clients and 16 workers busy', () => {
     ROUNDS * ROUND_LIMIT_MS,
   );
 
-  const onLog = ON_LOG ? it.each(['interval', 'never']) : () => undefined;
+  const onLog = ON_LOG ? it.each(repeatsOfTier(['interval', 'never'])) : () => undefined;
   onLog(
     'loses nothing with --fsync %s either, because the operating system has the data',
     (mode) => killOften(FEW_ROUNDS, ['--fsync', mode]),
@@ -38,7 +48,7 @@ describe('kill -9 at a random moment, 64 clients and 16 workers busy', () => {
 
 const describeOnLog = ON_LOG ? describeWith : () => undefined;
 describeOnLog([C_COMPILER], 'kill -9 while every write is slow', () => {
-  it.each(['always', 'never'])(
+  it.each(repeatsOfTier(['always', 'never']))(
     'loses nothing with --fsync %s, because no response is sent before the write',
     async (mode) => {
       const shim = new DiskShim(orchd.folder());

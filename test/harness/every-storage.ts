@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe } from '@jest/globals';
 import type { StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { byTier, describeWith } from './index.js';
+import { byTier, describeWith, repeatsOfTier } from './index.js';
 import { REDIS, RedisFixture } from './redis.js';
 import type { ServiceFixture, ServiceOptions } from './service-fixture.js';
 
@@ -13,19 +13,23 @@ export function describeServices(define: (place: () => Pick<ServiceOptions, 'sto
 
 /** Like `describeServices`, but only for the storages that several services can share. */
 export function describeSharedServices(define: Parameters<typeof describeServices>[0]): void {
-  describeWith([REDIS], 'a service on Redis', () => {
-    const redis = new RedisFixture();
-    define(() => ({ storage: 'memory', flags: ['--storage', 'redis', ...redis.flagsFor('service')] }));
-  });
+  const storages = repeatsOfTier(['redis', 'postgres']);
 
-  describePostgres('a service on PostgreSQL', () => {
-    let server: PostgresServer;
-    beforeAll(async () => {
-      server = await PostgresServer.start('fsync=off');
+  if (storages.includes('redis'))
+    describeWith([REDIS], 'a service on Redis', () => {
+      const redis = new RedisFixture();
+      define(() => ({ storage: 'memory', flags: ['--storage', 'redis', ...redis.flagsFor('service')] }));
     });
-    afterAll(() => server.stop());
-    define(() => ({ storage: 'postgres', flags: ['--postgres-url', server.url()] }));
-  });
+
+  if (storages.includes('postgres'))
+    describePostgres('a service on PostgreSQL', () => {
+      let server: PostgresServer;
+      beforeAll(async () => {
+        server = await PostgresServer.start('fsync=off');
+      });
+      afterAll(() => server.stop());
+      define(() => ({ storage: 'postgres', flags: ['--postgres-url', server.url()] }));
+    });
 }
 
 /** Defines the same tests for a queue on each storage. `place` resolves with the settings of an empty one. `kind` lets a test select rows for the short tier. */
@@ -39,26 +43,31 @@ export function describeQueues(
     return { storage: 'remote', remoteUrl: url };
   }
 
-  describe('in memory', () => define(() => ({ storage: 'memory' }), 'local'));
-  describe('on the WAL', () => define(() => ({ storage: 'wal', dataDir: orchd.folder() }), 'local'));
-  describe('on a shared directory', () => define(() => ({ storage: 'wal', dataDir: orchd.folder(), shareDataDir: true }), 'local'));
-  describe('on a remote service', () => define(() => remote(), 'remote'));
+  const storages = [...repeatsOfTier(['memory', 'wal', 'shared']), ...repeatsOfTier(['remote', 'redis', 'postgres'])];
 
-  describeWith([REDIS], 'on Redis', () => {
-    const redis = new RedisFixture();
-    define(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `test-${++count}` }), 'redis');
-    if (byTier({ short: false, full: true }))
-      describe('through a service', () => define(() => remote('--storage', 'redis', ...redis.flagsFor(`test-${++count}`)), 'remote'));
-  });
+  if (storages.includes('memory')) describe('in memory', () => define(() => ({ storage: 'memory' }), 'local'));
+  if (storages.includes('wal')) describe('on the WAL', () => define(() => ({ storage: 'wal', dataDir: orchd.folder() }), 'local'));
+  if (storages.includes('shared'))
+    describe('on a shared directory', () => define(() => ({ storage: 'wal', dataDir: orchd.folder(), shareDataDir: true }), 'local'));
+  if (storages.includes('remote')) describe('on a remote service', () => define(() => remote(), 'remote'));
 
-  describePostgres('on PostgreSQL', () => {
-    let server: PostgresServer;
-    beforeAll(async () => {
-      server = await PostgresServer.start('fsync=off');
+  if (storages.includes('redis'))
+    describeWith([REDIS], 'on Redis', () => {
+      const redis = new RedisFixture();
+      define(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `test-${++count}` }), 'redis');
+      if (byTier({ short: false, full: true }))
+        describe('through a service', () => define(() => remote('--storage', 'redis', ...redis.flagsFor(`test-${++count}`)), 'remote'));
     });
-    afterAll(() => server.stop());
-    define(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `test_${++count}` }), 'postgres');
-    const flags = (): string[] => ['--storage', 'postgres', '--postgres-url', server.url(), '--postgres-schema', `test_${++count}`];
-    if (byTier({ short: false, full: true })) describe('through a service', () => define(() => remote(...flags()), 'remote'));
-  });
+
+  if (storages.includes('postgres'))
+    describePostgres('on PostgreSQL', () => {
+      let server: PostgresServer;
+      beforeAll(async () => {
+        server = await PostgresServer.start('fsync=off');
+      });
+      afterAll(() => server.stop());
+      define(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `test_${++count}` }), 'postgres');
+      const flags = (): string[] => ['--storage', 'postgres', '--postgres-url', server.url(), '--postgres-schema', `test_${++count}`];
+      if (byTier({ short: false, full: true })) describe('through a service', () => define(() => remote(...flags()), 'remote'));
+    });
 }

@@ -1,4 +1,4 @@
-export { byTier } from '../../libs/storage/src/testing/tier.fixture.js';
+export { byTier, repeatsOfTier } from '../../libs/storage/src/testing/tier.fixture.js';
 export { ClockShim } from './clock-shim.js';
 export { C_COMPILER } from './compile-shim.js';
 export { command, describeWith, ROOT } from './describe-with.js';

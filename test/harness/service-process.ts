@@ -13,6 +13,8 @@ const MAIN = 'dist/service/main.js';
 const WORKSPACE = join(import.meta.dirname, '../..');
 /** These variables would change what the service does. Extra certificates also slow down every start. */
 const NOT_INHERITED = /^(ORCHD_|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/;
+/** Each process would otherwise compile the bundle again. */
+const NODE_COMPILE_CACHE = join(WORKSPACE, 'node_modules/.cache/compiled');
 /** How long to wait after a broken connection to find out whether the process has exited. */
 const EXIT_WAIT_MS = 1000;
 
@@ -64,7 +66,7 @@ export class ServiceProcess {
     const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name)));
     const [file, ...args] = [...wrapper, ...command, ...flags] as [string, ...string[]];
     this.#child = spawn(file, args, {
-      env: { ...inherited, ...env },
+      env: { NODE_COMPILE_CACHE, ...inherited, ...env },
       cwd: cwd ?? copy ?? undefined,
       uid,
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import type { ActivityDto, JobDto, ProcessDto, ProcessListDto, QueueSettingsListDto } from 'orchd/api';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+import { describeWith, eventually, JobClient, repeatsOfTier, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 
 const orchd = new ServiceFixture();
@@ -101,19 +101,23 @@ function itShowsAndDirectsTheFleet(storage: string, flagsFor: (dataDir: string) 
   );
 }
 
-describeWith([REDIS], 'a fleet on Redis', () => {
-  const redis = new RedisFixture();
-  itShowsAndDirectsTheFleet('redis', (dataDir) => redis.flagsFor(dataDir));
-});
+const storages = repeatsOfTier(['redis', 'postgres']);
 
-describePostgres('a fleet on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('redis'))
+  describeWith([REDIS], 'a fleet on Redis', () => {
+    const redis = new RedisFixture();
+    itShowsAndDirectsTheFleet('redis', (dataDir) => redis.flagsFor(dataDir));
   });
-  afterAll(() => server.stop());
-  itShowsAndDirectsTheFleet('postgres', () => ['--postgres-url', server.url()]);
-});
+
+if (storages.includes('postgres'))
+  describePostgres('a fleet on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itShowsAndDirectsTheFleet('postgres', () => ['--postgres-url', server.url()]);
+  });
 
 it('keeps an override in the data directory across a kill, and rejects invalid ones by field', async () => {
   const dataDir = orchd.folder();

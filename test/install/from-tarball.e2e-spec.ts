@@ -1,6 +1,7 @@
 import { beforeAll, expect, it } from '@jest/globals';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { byTier } from '../harness/index.js';
 import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { rehearseRelease, type Release } from './rehearse-release.js';
 
@@ -39,17 +40,20 @@ async function packOldLayout(folder: string): Promise<string> {
   return join(folder, `orchd-${version}.tgz`);
 }
 
-it.each(['tarball', 'git'])('npm replaces an installed 1.1.0 and its links from %s, and rolls back', async (source) => {
-  const cwd = install.emptyFolder(`upgrade-from-${source}`);
-  const old = await packOldLayout(install.emptyFolder(`old-for-${source}`));
-  const installedAfter = async (spec: string) => {
-    await run(cwd, 'npm', 'install', '--prefer-offline', ...QUIET, spec);
-    // A further install updates the links, which changes how npm replaces them.
-    await run(cwd, 'npm', 'install', '--prefer-offline', ...QUIET);
-    await run(cwd, 'npm', 'ls', '--all');
-    return ['@orchd/queue', '.bin/orchd'].filter((name) => existsSync(join(cwd, 'node_modules', name)));
-  };
-  expect(await installedAfter(old)).toEqual(['@orchd/queue']);
-  expect(await installedAfter(source === 'git' ? `git+file://${install.repository}#release` : release.tarball)).toEqual(['.bin/orchd']);
-  expect(await installedAfter(old)).toEqual(['@orchd/queue']);
-});
+it.each(byTier({ short: ['tarball'], full: ['tarball', 'git'] }))(
+  'npm replaces an installed 1.1.0 and its links from %s, and rolls back',
+  async (source) => {
+    const cwd = install.emptyFolder(`upgrade-from-${source}`);
+    const old = await packOldLayout(install.emptyFolder(`old-for-${source}`));
+    const installedAfter = async (spec: string) => {
+      await run(cwd, 'npm', 'install', '--prefer-offline', ...QUIET, spec);
+      // A further install updates the links, which changes how npm replaces them.
+      await run(cwd, 'npm', 'install', '--prefer-offline', ...QUIET);
+      await run(cwd, 'npm', 'ls', '--all');
+      return ['@orchd/queue', '.bin/orchd'].filter((name) => existsSync(join(cwd, 'node_modules', name)));
+    };
+    expect(await installedAfter(old)).toEqual(['@orchd/queue']);
+    expect(await installedAfter(source === 'git' ? `git+file://${install.repository}#release` : release.tarball)).toEqual(['.bin/orchd']);
+    expect(await installedAfter(old)).toEqual(['@orchd/queue']);
+  },
+);

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, it } from '@jest/globals';
 import type { StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { atATime } from '../harness/at-a-time.js';
-import { byTier, describeWith } from '../harness/index.js';
+import { byTier, describeWith, repeatsOfTier } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { times, type Fleet } from './fleet.js';
 import { generate } from './generate.js';
@@ -50,16 +50,20 @@ const SERVER_FLEETS = byTier({ short: 3, full: 24 });
 
 itMakesProgress('makes progress with generated fleets in memory', byTier({ short: 160, full: 500 }));
 
-describeWith([REDIS], 'on Redis', () => {
-  const redis = new RedisFixture();
-  itMakesProgress('makes progress with generated fleets', SERVER_FLEETS, () => ({ storage: 'redis', redisUrl: redis.server.url }));
-});
+const storages = repeatsOfTier(['redis', 'postgres']);
 
-describePostgres('on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('redis'))
+  describeWith([REDIS], 'on Redis', () => {
+    const redis = new RedisFixture();
+    itMakesProgress('makes progress with generated fleets', SERVER_FLEETS, () => ({ storage: 'redis', redisUrl: redis.server.url }));
   });
-  afterAll(() => server.stop());
-  itMakesProgress('makes progress with generated fleets', SERVER_FLEETS, () => ({ storage: 'postgres', postgresUrl: server.url() }));
-});
+
+if (storages.includes('postgres'))
+  describePostgres('on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itMakesProgress('makes progress with generated fleets', SERVER_FLEETS, () => ({ storage: 'postgres', postgresUrl: server.url() }));
+  });

@@ -1,4 +1,5 @@
 import { expect, it, jest } from '@jest/globals';
+import { byTier } from '../../libs/storage/src/testing/tier.fixture.js';
 
 // The ids of children are sorted by a hash of their parent's id, so a round repeats only if generated ids do.
 let ids = 0;
@@ -10,16 +11,18 @@ const { startSimulatedFleet } = await import('./simulated-fleet.js');
 
 const ROUNDS = 30;
 
-it(
-  'keeps every promise with the fixed seeds, which put each promise to the test',
-  async () => {
-    const audit = new Audit();
-    for (let seed = 1; seed <= ROUNDS; seed++) audit.check(seed, await playRound(seed, startSimulatedFleet));
-    audit.assertKept();
-    expect(audit.rarerThan(5)).toEqual([expect.stringMatching(/^untilEmpty/)]); // Only real processes call it.
-  },
-  ROUNDS * 60_000,
-);
+// The short tier plays the rounds of manual-clock.smoke.e2e-spec.ts instead.
+if (byTier({ short: false, full: true }))
+  it(
+    'keeps every promise with the fixed seeds, which put each promise to the test',
+    async () => {
+      const audit = new Audit();
+      for (let seed = 1; seed <= ROUNDS; seed++) audit.check(seed, await playRound(seed, startSimulatedFleet));
+      audit.assertKept();
+      expect(audit.rarerThan(5)).toEqual([expect.stringMatching(/^untilEmpty/)]); // Only real processes call it.
+    },
+    ROUNDS * 60_000,
+  );
 
 it('repeats a round exactly, if orchd generates the same ids', async () => {
   const history = async () => {

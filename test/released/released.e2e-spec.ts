@@ -8,7 +8,7 @@ import { loadVersions } from './version.js';
 
 jest.setTimeout(1_800_000);
 
-const PROGRAMS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 120, full: 400 }));
+const PROGRAMS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 60, full: 400 }));
 
 describeWith([HISTORY], `this version, compared with ${LAST_RELEASE},`, () => {
   it('behaves the same for generated workflows and operator actions', async () => {

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { createQueue, OrchdError, type Job, type Queue } from 'orchd';
 import { MemoryStorageAdapter } from 'orchd/storage/memory';
 import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';
+import { repeatsOfTier } from '../../libs/storage/src/testing/tier.fixture.js';
 import { seeded, type SeededRandom } from '../harness/seeded-random.js';
 
 const DEPLOYS = Number(process.env.ORCHD_TEST_DEPLOYS ?? 40);
@@ -368,7 +369,7 @@ it.each(Object.keys(SITUATIONS))(
   'repeats and revives no run if the clock jumps between any two storage calls while %s',
   async (situation) => {
     const failures: string[] = [];
-    for (const jumpMs of [STEP_MS, PERIOD_MS / 2, HOUR + PERIOD_MS]) {
+    for (const jumpMs of repeatsOfTier([STEP_MS, PERIOD_MS / 2, HOUR + PERIOD_MS])) {
       let call = 0;
       for (let broken; (broken = await jumpDuringCall(situation, call, jumpMs)); call++)
         failures.push(...broken.map((rule) => `${jumpMs} ms in call ${call}: ${rule}`));

@@ -3,7 +3,7 @@ import { expect, it, jest } from '@jest/globals';
 import { createQueue, type StorageSettings } from 'orchd';
 import { silentLog as log } from '../../libs/queue/src/logging/log.js';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { byTier, describeWith, ServiceFixture } from '../harness/index.js';
+import { byTier, describeWith, repeatsOfTier, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 
 jest.setTimeout(300_000);
@@ -24,21 +24,27 @@ async function expectBurstToBeStored(settings: StorageSettings): Promise<void> {
   }
 }
 
-it('the write-ahead log stores a burst', () => expectBurstToBeStored({ storage: 'wal', dataDir: orchd.folder() }));
+const storages = repeatsOfTier(['wal', 'remote', 'redis', 'postgres']);
 
-it('a remote storage stores a burst', async () => {
-  const { url } = await orchd.start({ flags: ['--role', 'api'] });
-  await expectBurstToBeStored({ storage: 'remote', remoteUrl: url });
-});
+if (storages.includes('wal'))
+  it('the write-ahead log stores a burst', () => expectBurstToBeStored({ storage: 'wal', dataDir: orchd.folder() }));
 
-describeWith([REDIS], 'Redis', () => {
-  const redis = new RedisFixture();
-  it('stores a burst', () => expectBurstToBeStored({ storage: 'redis', redisUrl: redis.server.url }));
-});
-
-describePostgres('PostgreSQL', () => {
-  it('stores a burst', async () => {
-    const server = await PostgresServer.start('fsync=off');
-    await expectBurstToBeStored({ storage: 'postgres', postgresUrl: server.url() }).finally(() => server.stop());
+if (storages.includes('remote'))
+  it('a remote storage stores a burst', async () => {
+    const { url } = await orchd.start({ flags: ['--role', 'api'] });
+    await expectBurstToBeStored({ storage: 'remote', remoteUrl: url });
   });
-});
+
+if (storages.includes('redis'))
+  describeWith([REDIS], 'Redis', () => {
+    const redis = new RedisFixture();
+    it('stores a burst', () => expectBurstToBeStored({ storage: 'redis', redisUrl: redis.server.url }));
+  });
+
+if (storages.includes('postgres'))
+  describePostgres('PostgreSQL', () => {
+    it('stores a burst', async () => {
+      const server = await PostgresServer.start('fsync=off');
+      await expectBurstToBeStored({ storage: 'postgres', postgresUrl: server.url() }).finally(() => server.stop());
+    });
+  });

@@ -4,7 +4,7 @@ import type { StorageSettings } from '@orchd/storage';
 import type { JobRequest } from '../../libs/queue/src/job/job-request.js';
 import { createQueue, type Queue } from '../../libs/queue/src/standalone/index.js';
 import { describeQueues } from '../harness/every-storage.js';
-import { byTier, eventually, ServiceFixture } from '../harness/index.js';
+import { eventually, ServiceFixture } from '../harness/index.js';
 
 jest.setTimeout(300_000);
 
@@ -83,9 +83,7 @@ const TREES: [string, JobRequest[]][] = [
   ['rows under the holder of another slot', [row(ORDERED), parent(times(3, row(ORDERED)), KEPT)]],
 ];
 
-describeQueues(orchd, (place, kind) => {
-  if (kind === 'remote' && byTier({ short: true, full: false })) return;
-
+describeQueues(orchd, (place) => {
   it.each(TREES)('cancel with children starts none of the %s', async (_, children) => {
     await open(await place());
     const id = await start(parent(children));

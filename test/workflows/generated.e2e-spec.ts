@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { createStorage, type StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { byTier, describeWith, ServiceFixture } from '../harness/index.js';
+import { byTier, describeWith, repeatsOfTier, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { explore } from './explore.js';
 import { exploreRaces } from './race-run.js';
@@ -35,23 +35,23 @@ it('keeps the rules of workflows under one disturbance', async () => {
 });
 
 it('keeps the rules of workflows under two disturbances', async () => {
-  expect(await explore({ programs: byTier({ short: 50, full: 200 }), runs: 4, disturbances: 2 })).toEqual([]);
+  expect(await explore({ programs: byTier({ short: 30, full: 200 }), runs: 4, disturbances: 2 })).toEqual([]);
 });
 
 it('gives races the winners of the model', async () => {
-  expect(await exploreRaces(byTier({ short: 100, full: 1000 }))).toEqual([]);
+  expect(await exploreRaces(byTier({ short: 50, full: 1000 }))).toEqual([]);
 });
 
 it('gives races of steps against waits the winners of the model', async () => {
-  expect(await exploreStepRaces(byTier({ short: 150, full: 1500 }))).toEqual([]);
+  expect(await exploreStepRaces(byTier({ short: 75, full: 1500 }))).toEqual([]);
 });
 
 it('keeps the winners of races in which steps fail, children die and waits time out', async () => {
-  expect(await exploreSetbacks(byTier({ short: 100, full: 1000 }))).toEqual([]);
+  expect(await exploreSetbacks(byTier({ short: 50, full: 1000 }))).toEqual([]);
 });
 
 it('starts no step behind a wait once a catch block undoes the work', async () => {
-  expect(await exploreUndo(byTier({ short: 150, full: 1500 }))).toEqual([]);
+  expect(await exploreUndo(byTier({ short: 75, full: 1500 }))).toEqual([]);
 });
 
 it('keeps the rules of workflows in threads', async () => {
@@ -66,23 +66,28 @@ it('finishes or undoes every job in threads', async () => {
   expect(await explore({ inThread: true, undo, programs: byTier({ short: 1, full: 6 }), runs: 1, disturbances: 1 })).toEqual([]);
 });
 
-itKeepsTheRules('on the WAL', () => ({ storage: 'wal', dataDir: fixture.folder() }));
+const storages = repeatsOfTier(['wal', 'remote', 'redis', 'postgres']);
 
-itKeepsTheRules('on a remote storage', async () => {
-  const { port } = await fixture.start({ storage: 'memory', flags: ['--role', 'api', '--remote-types', 'main,child'] });
-  return { storage: 'remote', remoteUrl: `http://127.0.0.1:${port}` };
-});
+if (storages.includes('wal')) itKeepsTheRules('on the WAL', () => ({ storage: 'wal', dataDir: fixture.folder() }));
 
-describeWith([REDIS], 'Redis', () => {
-  const redis = new RedisFixture();
-  itKeepsTheRules('on Redis', () => ({ storage: 'redis', redisUrl: `redis://127.0.0.1:${redis.server.port}` }));
-});
-
-describePostgres('PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('remote'))
+  itKeepsTheRules('on a remote storage', async () => {
+    const { port } = await fixture.start({ storage: 'memory', flags: ['--role', 'api', '--remote-types', 'main,child'] });
+    return { storage: 'remote', remoteUrl: `http://127.0.0.1:${port}` };
   });
-  afterAll(() => server.stop());
-  itKeepsTheRules('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
-});
+
+if (storages.includes('redis'))
+  describeWith([REDIS], 'Redis', () => {
+    const redis = new RedisFixture();
+    itKeepsTheRules('on Redis', () => ({ storage: 'redis', redisUrl: `redis://127.0.0.1:${redis.server.port}` }));
+  });
+
+if (storages.includes('postgres'))
+  describePostgres('PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itKeepsTheRules('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
+  });

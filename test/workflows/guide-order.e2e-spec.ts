@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { BulkReport, Job, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { byTier, describeWith, eventually, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
+import { byTier, describeWith, eventually, repeatsOfTier, seeded, type SeededRandom, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { LATE_MS, MockProvider, type ProviderCall } from './mock-provider.js';
 import { Shop, type Recipe, type Setup } from './shop.js';
@@ -154,20 +154,24 @@ itRacesTheCarrier('on a remote service', async () => {
   return { storage: 'remote', remoteUrl: url };
 });
 
-describeWith([REDIS], 'Redis', () => {
-  const redis = new RedisFixture();
-  itBalancesTheBooks('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url }));
-  let count = 0;
-  itRacesTheCarrier('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `race-${++count}` }));
-});
+const storages = repeatsOfTier(['redis', 'postgres']);
 
-describePostgres('PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('redis'))
+  describeWith([REDIS], 'Redis', () => {
+    const redis = new RedisFixture();
+    itBalancesTheBooks('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url }));
+    let count = 0;
+    itRacesTheCarrier('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `race-${++count}` }));
   });
-  afterAll(() => server.stop());
-  itBalancesTheBooks('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
-  let count = 0;
-  itRacesTheCarrier('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `race_${++count}` }));
-});
+
+if (storages.includes('postgres'))
+  describePostgres('PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itBalancesTheBooks('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
+    let count = 0;
+    itRacesTheCarrier('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `race_${++count}` }));
+  });

@@ -10,7 +10,7 @@ import type { RunEvent } from './run.js';
 
 jest.setTimeout(900_000);
 
-const DEAD_JOBS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 60, full: 400 }));
+const DEAD_JOBS = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? byTier({ short: 40, full: 400 }));
 
 /** Keeps the actions during the outage, except for those that repeat steps themselves. */
 function generateOutage(seed: number): Scenario {

@@ -26,5 +26,6 @@ it('never throws, and takes linear time, whatever a message repeats', () => {
     ' with value "',
     "Duplicate entry '",
   ];
-  for (const start of parts) for (const part of parts) expect(withoutValues(start + part.repeat(200_000)).length).toBeGreaterThan(0);
+  const starts = process.env.ORCHD_TEST_TIER === 'full' ? parts : [parts[Number(process.env.ORCHD_TEST_SEED) % parts.length]!];
+  for (const start of starts) for (const part of parts) expect(withoutValues(start + part.repeat(200_000)).length).toBeGreaterThan(0);
 });

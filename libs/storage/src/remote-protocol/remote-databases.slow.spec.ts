@@ -18,6 +18,7 @@ import { twoClients } from '../testing/chapters/two-clients.js';
 import { unique } from '../testing/chapters/unique.js';
 import type { StorageFixture } from '../testing/index.js';
 import { caseTitle, runCase } from '../testing/kit-case.js';
+import { repeatsOfTier } from '../testing/tier.fixture.js';
 import { RemoteFixture } from './remote.fixture.js';
 import { ServedStorage } from './served-storage.fixture.js';
 
@@ -84,20 +85,24 @@ function describeServed(connect: (name: string) => StorageAdapter): void {
   }
 }
 
-describeRedis('RemoteStorageAdapter on Redis', () => {
-  let server: RedisServer;
-  beforeAll(async () => {
-    server = await RedisServer.start();
-  });
-  afterAll(() => server.stop());
-  describeServed((prefix) => new RedisStorageAdapter({ url: server.url, prefix }));
-});
+const storages = repeatsOfTier(['redis', 'postgres']);
 
-describePostgres('RemoteStorageAdapter on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
+if (storages.includes('redis'))
+  describeRedis('RemoteStorageAdapter on Redis', () => {
+    let server: RedisServer;
+    beforeAll(async () => {
+      server = await RedisServer.start();
+    });
+    afterAll(() => server.stop());
+    describeServed((prefix) => new RedisStorageAdapter({ url: server.url, prefix }));
   });
-  afterAll(() => server.stop());
-  describeServed((schema) => new PostgresStorageAdapter({ url: server.url(), schema }));
-});
+
+if (storages.includes('postgres'))
+  describePostgres('RemoteStorageAdapter on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    describeServed((schema) => new PostgresStorageAdapter({ url: server.url(), schema }));
+  });

@@ -4,6 +4,7 @@ import { checkNewJob } from '../../../contract/checks/new-job.js';
 import { managedWalk, walk } from '../../../testing/chapters/walk.js';
 import { describeChapters } from '../../../testing/describe-storage-adapter.js';
 import { SeededRandom } from '../../../testing/seeded-random.js';
+import { repeatsOfTier } from '../../../testing/tier.fixture.js';
 import { FAILED, useRedis } from '../adapter.fixture.js';
 import { RedisConnections } from '../connection/redis-connections.js';
 import { encodeCalls, encodePlain } from '../enqueue/enqueue-calls.js';
@@ -111,58 +112,61 @@ describeRedis('the plain path', () => {
 
   describeChapters([walk, managedWalk], { ...redisKit(redis), concurrent: false, seeds: 1 });
 
-  it.each([1, 2, 3])('stores and returns the same as the general code for batches of ordinary jobs (seed %d)', async (seed) => {
-    const random = new SeededRandom(seed);
-    const pick = <T>(...values: T[]): T => random.pick(values);
-    const text = () => pick('', 'é\n', 'x'.repeat(64), `x${'é'.repeat(50)}`, '€'.repeat(80), 'x'.repeat(241), 'x'.repeat(70_000));
-    const types = ['mail', 'video', 'a-long-type-'.repeat(4), 'a-long-type-'.repeat(10)];
-    const newJob = (): NewJob => ({
-      queue: pick('default', 'default', 'other'),
-      type: random.pick(types),
-      payload: JSON.stringify(text()),
-      priority: pick(5, 5, 0, 9),
-      ...pick<Partial<NewJob>>(
-        {},
-        { meta: { trace: 'abc' } },
-        { meta: { a: 'é'.repeat(60) } },
-        { meta: { a: 'x'.repeat(200), b: 'y'.repeat(200) } },
-      ),
-    });
-    const { adapter } = await redis.space.opened();
-    plainJobs = 0;
-    // Timing decides when the delayed jobs are due, and so how many claims take the plain path.
-    for (let round = 0; round < (plainJobs > 10 ? 20 : 60); round++) {
-      const jobs = Array.from({ length: pick(1, 3, 20) }, newJob);
-      const calls = [jobs.map((job) => checkNewJob(job))];
-      await (comparing = comparing.then(() =>
-        compare(redis.space.key(''), [enqueuePlain.source, encodePlain(calls)!], [enqueue.source, encodeCalls(calls, () => '')]),
-      ));
-      await adapter.enqueue(jobs.map((job) => ({ ...job, ...pick({}, {}, {}, {}, {}, { removeOnDone: true }, { delayMs: 1 }) })));
+  it.each(repeatsOfTier([1, 2, 3]))(
+    'stores and returns the same as the general code for batches of ordinary jobs (seed %d)',
+    async (seed) => {
+      const random = new SeededRandom(seed);
+      const pick = <T>(...values: T[]): T => random.pick(values);
+      const text = () => pick('', 'é\n', 'x'.repeat(64), `x${'é'.repeat(50)}`, '€'.repeat(80), 'x'.repeat(241), 'x'.repeat(70_000));
+      const types = ['mail', 'video', 'a-long-type-'.repeat(4), 'a-long-type-'.repeat(10)];
+      const newJob = (): NewJob => ({
+        queue: pick('default', 'default', 'other'),
+        type: random.pick(types),
+        payload: JSON.stringify(text()),
+        priority: pick(5, 5, 0, 9),
+        ...pick<Partial<NewJob>>(
+          {},
+          { meta: { trace: 'abc' } },
+          { meta: { a: 'é'.repeat(60) } },
+          { meta: { a: 'x'.repeat(200), b: 'y'.repeat(200) } },
+        ),
+      });
+      const { adapter } = await redis.space.opened();
+      plainJobs = 0;
+      // Timing decides when the delayed jobs are due, and so how many claims take the plain path.
+      for (let round = 0; round < (plainJobs > 10 ? 20 : 60); round++) {
+        const jobs = Array.from({ length: pick(1, 3, 20) }, newJob);
+        const calls = [jobs.map((job) => checkNewJob(job))];
+        await (comparing = comparing.then(() =>
+          compare(redis.space.key(''), [enqueuePlain.source, encodePlain(calls)!], [enqueue.source, encodeCalls(calls, () => '')]),
+        ));
+        await adapter.enqueue(jobs.map((job) => ({ ...job, ...pick({}, {}, {}, {}, {}, { removeOnDone: true }, { delayMs: 1 }) })));
 
-      const claim = () =>
-        adapter.claim({
-          queue: pick('default', 'default', 'other'),
-          limit: pick(1, 2, 16),
-          owner: pick('short', 'a-long-host-name-'.repeat(4)),
-          leaseMs: 60_000,
-          ...pick({}, { types }, { types }, { types: types.slice(1) }),
-        });
-      const claimed = (await Promise.all([claim(), claim()])).flat();
-      const settles = claimed.map((job) =>
-        pick<() => Promise<unknown>>(
-          () => adapter.ack(job),
-          () => adapter.ack(job, JSON.stringify(text())),
-          () => adapter.ack(job, '1', { broadcast: { channel: 'finished', text: job.id } }),
-          () => Promise.all([adapter.ack(job), adapter.ack(job)]),
-          () => adapter.nack(job, FAILED, { retryInMs: 0 }),
-        )(),
-      );
-      await Promise.all([...settles, claim()]);
-    }
-    expect(plainJobs).toBeGreaterThan(10);
-  });
+        const claim = () =>
+          adapter.claim({
+            queue: pick('default', 'default', 'other'),
+            limit: pick(1, 2, 16),
+            owner: pick('short', 'a-long-host-name-'.repeat(4)),
+            leaseMs: 60_000,
+            ...pick({}, { types }, { types }, { types: types.slice(1) }),
+          });
+        const claimed = (await Promise.all([claim(), claim()])).flat();
+        const settles = claimed.map((job) =>
+          pick<() => Promise<unknown>>(
+            () => adapter.ack(job),
+            () => adapter.ack(job, JSON.stringify(text())),
+            () => adapter.ack(job, '1', { broadcast: { channel: 'finished', text: job.id } }),
+            () => Promise.all([adapter.ack(job), adapter.ack(job)]),
+            () => adapter.nack(job, FAILED, { retryInMs: 0 }),
+          )(),
+        );
+        await Promise.all([...settles, claim()]);
+      }
+      expect(plainJobs).toBeGreaterThan(10);
+    },
+  );
 
-  it.each([1, 2, 3])('stores and returns the same as the general code for groups (seed %d)', async (seed) => {
+  it.each(repeatsOfTier([1, 2, 3]))('stores and returns the same as the general code for groups (seed %d)', async (seed) => {
     const random = new SeededRandom(seed);
     const pick = <T>(...values: T[]): T => random.pick(values);
     const key = () => pick('a', 'b', 'c', 'd', 'e', ' é 1', pick('two\nlines', 'x'.repeat(64), 'x'.repeat(65), 'x'.repeat(250)));

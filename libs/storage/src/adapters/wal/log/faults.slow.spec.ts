@@ -1,4 +1,5 @@
 import type { OrchdError } from '../../../contract/errors.js';
+import { repeatsOfTier } from '../../../testing/tier.fixture.js';
 import { segmentName } from './segments/file-names.js';
 import { codeOf, LogMachine, numbered, settled } from './log.fixture.js';
 import { systemError, type Call } from './disk/memory-file-system.fixture.js';
@@ -52,7 +53,7 @@ function expectHonest(records: string[], { acked, refused }: Ledger): void {
 }
 
 describe.each(['once', 'from then on'] as const)('the n-th file system call fails, %s', (how) => {
-  it.each(['EIO', 'ENOSPC', 'short'] as const)(
+  it.each(repeatsOfTier(['EIO', 'ENOSPC', 'short']))(
     'with %s, for every n: nothing acknowledged is lost, and nothing rejected appears',
     async (code) => {
       let reached = true;
