@@ -70,7 +70,7 @@ export class PostgresServer {
   async replica(): Promise<PostgresServer> {
     const dir = await ownFolder();
     const args = ['-h', '127.0.0.1', '-p', String(this.port), '-U', 'postgres', '-D', join(dir, 'data'), '-R', '-c', 'fast', '--no-sync'];
-    execFileSync(join(folder!, 'pg_basebackup'), args, { ...postgresUser(), cwd: dir, stdio: 'pipe' });
+    await run(join(folder!, 'pg_basebackup'), args, { ...postgresUser(), cwd: dir });
     const server = new PostgresServer(await freePort(), dir, this.#settings);
     await server.begin();
     return server;
